@@ -37,6 +37,7 @@ use wire::Context;
 
 use crate::handlers::client_telemetry::subscriptions;
 use crate::node::Node;
+use groups::Groups;
 use metadata::UncleanElections;
 use rates::Rates;
 
@@ -115,7 +116,8 @@ struct NodePages {
 /// `ottla.metrics.naming` has an unknown value.
 pub fn naming(config: &NodeConfig) -> anyhow::Result<Naming> {
     let Some(name) = &config.metrics_naming else { return Ok(Naming::default()) };
-    let unknown = || format!("{METRICS_NAMING}: {name} is unknown; it may be strimzi, confluent or strimzi-reporter");
+    let unknown =
+        || format!("{METRICS_NAMING}: {name} is unknown; it may be strimzi, confluent, bitnami or strimzi-reporter");
     Naming::from_name(name).with_context(unknown)
 }
 
@@ -193,20 +195,18 @@ impl NodePages {
         if let Some(unclean_elections) = &self.unclean_elections {
             metadata::write_cluster(&mut page, &applied.image, status.active, unclean_elections);
         }
-        let Some((node, connections)) = broker else { return page.into_text() };
+        let (Some((node, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
         requests::write(&mut page, node, connections, self.starts_interval());
+        let groups = Groups::collect(node, pool).await;
         // Thousands of partitions take milliseconds.
-        let replicas = node.clone();
+        let node = node.clone();
         let written = host::task::blocking(move || {
-            replicas::write(&mut page, &replicas);
-            page
+            replicas::write(&mut page, &node);
+            groups.write(&mut page);
+            node.metrics.clients.write(&mut page, host::clock::uptime());
+            page.into_text()
         });
-        let Ok(mut page) = written.await else { return String::new() };
-        if let Some(pool) = &self.pool {
-            groups::write(&mut page, node, pool).await;
-        }
-        node.metrics.clients.write(&mut page, host::clock::uptime());
-        page.into_text()
+        written.await.unwrap_or_default()
     }
 
     /// Returns true once a minute: quantiles are about the last one or two minutes.

@@ -34,6 +34,8 @@ pub enum Naming {
     Strimzi,
     /// The JMX exporter with Confluent's rules: `kafka_server_brokertopicmetrics_messagesinpersec`.
     Confluent,
+    /// The JMX exporter with the rules of Bitnami's chart: `kafka_server_brokertopicmetrics_messagesinpersec_count`.
+    Bitnami,
     /// Strimzi's metrics reporter, without JMX: `kafka_server_brokertopicmetrics_messagesinpersec_total`.
     Reporter,
 }
@@ -44,6 +46,7 @@ impl Naming {
         match name {
             "strimzi" => Some(Self::Strimzi),
             "confluent" => Some(Self::Confluent),
+            "bitnami" => Some(Self::Bitnami),
             "strimzi-reporter" => Some(Self::Reporter),
             _ => None,
         }
@@ -82,7 +85,31 @@ impl Metric {
         };
         let properties = properties.trim_end_matches(']');
         let (bean, name) = properties.split_once(",name=").or(properties.split_once('[')).unwrap_or((properties, ""));
-        format!("{domain}_{}_{}", naming.bean(bean), naming.attribute(name)).replace(['.', '-'], "_").to_lowercase()
+        let name = match naming {
+            Naming::Bitnami if properties.contains(",name=") => self.bitnami_name(domain, name),
+            _ => naming.attribute(name),
+        };
+        format!("{domain}_{}_{name}", naming.bean(bean)).replace(['.', '-'], "_").to_lowercase()
+    }
+
+    /// Returns the name of the values of single topics. Only Bitnami's rules give their sum another name.
+    pub(crate) fn name_by_topic(&self, naming: Naming) -> String {
+        let name = self.name(naming);
+        if naming == Naming::Bitnami { name.replacen("_total_", "_", 1) } else { name }
+    }
+
+    /// Returns the `name` of an MBean with the JMX attribute that has its value.
+    fn bitnami_name(&self, domain: &str, name: &str) -> String {
+        let attribute = match name {
+            "RequestHandlerAvgIdlePercent" => "OneMinuteRate",
+            rate if rate.ends_with("PerSec") => "Count",
+            _ => "Value",
+        };
+        match domain {
+            "kafka.server" => format!("total_{name}_{attribute}"),
+            "kafka.controller" | "kafka.network" if self.kind != Kind::Summary => format!("{name}_{attribute}"),
+            _ => name.to_owned(),
+        }
     }
 }
 
@@ -240,6 +267,8 @@ metrics! {
     Gauge GROUP_OFFSET_SUM "kafka_consumergroup_current_offset_sum" "Sum of the group's committed offsets of a topic.";
     Gauge GROUP_LAG "kafka_consumergroup_lag" "Offsets between the committed one and the end of the partition.";
     Gauge GROUP_LAG_SUM "kafka_consumergroup_lag_sum" "Sum of the group's lag in a topic.";
+    Gauge GROUPS_OMITTED "ottla_consumergroups_omitted"
+        "Groups whose offsets and lag are not reported, because the page would be too large.";
 
     Counter PROCESS_CPU_SECONDS "process_cpu_seconds_total" "CPU time of the process, in seconds.";
     Gauge PROCESS_RESIDENT_MEMORY "process_resident_memory_bytes" "Resident memory of the process, in bytes.";
@@ -302,6 +331,21 @@ mod tests {
         ];
         for (metric, expected) in expected {
             assert_eq!(names(metric), expected);
+        }
+    }
+
+    #[test]
+    fn bitnami_names_end_with_the_jmx_attribute() {
+        let expected = [
+            (&LEADER_COUNT, "kafka_server_replicamanager_total_leadercount_value"),
+            (&ISR_SHRINKS, "kafka_server_replicamanager_total_isrshrinkspersec_count"),
+            (&ACTIVE_CONTROLLER_COUNT, "kafka_controller_kafkacontroller_activecontrollercount_value"),
+            (&TOTAL_TIME_MS, "kafka_network_requestmetrics_totaltimems"),
+            (&LOG_SIZE, "kafka_log_log_size"),
+            (&GROUP_LAG, "kafka_consumergroup_lag"),
+        ];
+        for (metric, expected) in expected {
+            assert_eq!(metric.name(Naming::Bitnami), expected);
         }
     }
 

@@ -36,6 +36,14 @@ impl Page {
         Family { page: self, name, kind: metric.kind, help: metric.help, has_header: false }
     }
 
+    /// Adds the sum of a metric over all topics, and starts the values of single topics.
+    pub fn topic_family(&mut self, metric: &Metric, sum: f64) -> Family<'_> {
+        let name = metric.name_by_topic(self.naming);
+        let mut family = self.family(metric);
+        family.add(&[], sum);
+        Family { has_header: family.name == name, name, ..family }
+    }
+
     /// Starts the values of a metric that clients have pushed.
     pub(crate) fn client_family(&mut self, name: &str, kind: Kind) -> Family<'_> {
         Family { page: self, name: name.to_owned(), kind, help: "Pushed by clients (KIP-714).", has_header: false }
@@ -136,6 +144,25 @@ kafka_server_brokertopicmetrics_bytesin_total{topic=\"a\\\"b\\\\c\\nd\"} 1234567
 kafka_server_brokertopicmetrics_bytesin_total 0.5
 ";
         assert_eq!(page.into_text(), expected);
+    }
+
+    #[test]
+    fn the_sum_of_all_topics_may_have_its_own_name() {
+        let lines = |naming| {
+            let mut page = Page::new(naming);
+            page.topic_family(&metrics::BYTES_IN, 3.0).add(&[("topic", "a")], 2.0);
+            let text = page.into_text().replace("kafka_server_brokertopicmetrics_", "");
+            text.lines().filter(|line| !line.starts_with("# HELP")).map(str::to_owned).collect::<Vec<_>>()
+        };
+        let strimzi = ["# TYPE bytesin_total counter", "bytesin_total 3", "bytesin_total{topic=\"a\"} 2"];
+        assert_eq!(lines(Naming::Strimzi), strimzi);
+        let bitnami = [
+            "# TYPE total_bytesinpersec_count counter",
+            "total_bytesinpersec_count 3",
+            "# TYPE bytesinpersec_count counter",
+            "bytesinpersec_count{topic=\"a\"} 2",
+        ];
+        assert_eq!(lines(Naming::Bitnami), bitnami);
     }
 
     #[test]

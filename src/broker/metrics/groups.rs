@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use client::{Address, Pool};
 use groups::{DescribeGroup, ListGroups, OffsetFetch, Request, Response};
+use host::task::TimeSlice;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use model::{ErrorCode, NodeId, Offset, PartitionIndex, TopicName};
@@ -18,61 +19,105 @@ use crate::text::topic_name;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The timestamp that stands for the end of a partition.
 const LATEST: i64 = -1;
+/// Limit for the text of all groups. Clients choose the number and the names of groups, and a single committed offset
+/// adds lines for all partitions of its topic.
+const MAX_BYTES: usize = 64 << 20;
+/// The longest line without the names of its group and topic, in bytes.
+const LINE_BYTES: usize = 110;
+
+/// The groups of this broker's coordinators, at one moment.
+pub struct Groups {
+    /// Sorted by name.
+    reported: Vec<Group>,
+    /// The number of groups that exceed [`MAX_BYTES`].
+    omitted: usize,
+    end_offsets: BTreeMap<(TopicName, PartitionIndex), Offset>,
+}
 
 /// A group with its committed offsets.
 struct Group {
     name: String,
     members: usize,
-    offsets: BTreeMap<TopicName, BTreeMap<PartitionIndex, Offset>>,
+    topics: Vec<TopicOffsets>,
 }
 
-/// Writes the metrics.
-pub async fn write(page: &mut Page, node: &Node, pool: &Pool) {
-    let groups = groups(node).await;
-    let partitions = groups.iter().flat_map(|group| {
-        let topics = group.offsets.iter();
-        topics.flat_map(|(topic, offsets)| offsets.keys().map(|index| (topic.clone(), *index)))
-    });
-    let ends = end_offsets(node, pool, partitions.collect()).await;
-    page.value(&metrics::GROUPS, groups.len() as f64);
-    let mut family = page.family(&metrics::GROUP_MEMBERS);
-    groups.iter().for_each(|group| family.add(&[("consumergroup", &group.name)], group.members as f64));
+/// The committed offsets of a group in a topic.
+struct TopicOffsets {
+    name: TopicName,
+    /// The number of partitions of the topic.
+    partitions: usize,
+    committed: BTreeMap<PartitionIndex, Offset>,
+}
 
-    let lag = |topic: &TopicName, index: PartitionIndex, offset: Offset| match offset {
-        Offset::NONE => Some(-1),
-        _ => ends.get(&(topic.clone(), index)).map(|end| end.0 - offset.0),
-    };
-    type Value<'a> = &'a dyn Fn(&TopicName, PartitionIndex, Offset) -> Option<i64>;
-    let values: [(&Metric, &Metric, Value<'_>); 2] = [
-        (&metrics::GROUP_OFFSET, &metrics::GROUP_OFFSET_SUM, &|_, _, offset| Some(offset.0)),
-        (&metrics::GROUP_LAG, &metrics::GROUP_LAG_SUM, &lag),
-    ];
-    for (metric, sum_metric, value) in values {
+impl Groups {
+    /// Requests the committed offsets from the coordinators, and the end offsets from the leaders. If the groups exceed
+    /// [`MAX_BYTES`], the largest ones are omitted.
+    pub async fn collect(node: &Node, pool: &Pool) -> Self {
+        let mut reported = groups(node).await;
+        let (all, mut bytes) = (reported.len(), 0);
+        reported.sort_by_cached_key(Group::max_bytes);
+        reported.retain(|group| {
+            bytes += group.max_bytes();
+            bytes <= MAX_BYTES
+        });
+        reported.sort_by(|a, b| a.name.cmp(&b.name));
+        let topics = reported.iter().flat_map(|group| &group.topics);
+        let partitions = topics.flat_map(|topic| topic.committed.keys().map(|index| (topic.name.clone(), *index)));
+        let end_offsets = end_offsets(node, pool, partitions.collect()).await;
+        Self { omitted: all - reported.len(), reported, end_offsets }
+    }
+
+    /// Writes the metrics. Offset and lag of a partition without a committed offset are -1.
+    pub fn write(&self, page: &mut Page) {
+        page.value(&metrics::GROUPS, (self.reported.len() + self.omitted) as f64);
+        page.value(&metrics::GROUPS_OMITTED, self.omitted as f64);
+        let mut family = page.family(&metrics::GROUP_MEMBERS);
+        self.reported.iter().for_each(|group| family.add(&[("consumergroup", &group.name)], group.members as f64));
+        self.write_offsets(page, &metrics::GROUP_OFFSET, &metrics::GROUP_OFFSET_SUM, |_, _, offset| Some(offset.0));
+        self.write_offsets(page, &metrics::GROUP_LAG, &metrics::GROUP_LAG_SUM, |topic, index, offset| match offset {
+            Offset::NONE => Some(-1),
+            _ => self.end_offsets.get(&(topic.clone(), index)).map(|end| end.0.saturating_sub(offset.0)),
+        });
+    }
+
+    /// Writes a value for each group and partition, and its sum for each group and topic.
+    fn write_offsets(
+        &self,
+        page: &mut Page,
+        metric: &Metric,
+        sum_metric: &Metric,
+        value: impl Fn(&TopicName, PartitionIndex, Offset) -> Option<i64>,
+    ) {
         let mut sums = Vec::new();
         let mut family = page.family(metric);
-        for group in &groups {
-            for (topic, offsets) in &group.offsets {
-                let mut sum = 0;
-                for (index, offset) in offsets {
-                    let Some(value) = value(topic, *index, *offset) else { continue };
-                    // -1 is no offset.
-                    sum += value.max(0);
-                    let labels =
-                        [("consumergroup", &*group.name), ("topic", topic), ("partition", &*index.to_string())];
-                    family.add(&labels, value as f64);
+        for group in &self.reported {
+            for topic in &group.topics {
+                let labels = [("consumergroup", &*group.name), ("topic", &*topic.name)];
+                let mut sum = 0_i64;
+                for index in (0..).map(PartitionIndex).take(topic.partitions) {
+                    let offset = topic.committed.get(&index).copied().unwrap_or(Offset::NONE);
+                    let Some(value) = value(&topic.name, index, offset) else { continue };
+                    sum = sum.saturating_add(value.max(0));
+                    family.add(&[labels[0], labels[1], ("partition", &index.to_string())], value as f64);
                 }
-                sums.push((&*group.name, topic, sum));
+                sums.push((labels, sum));
             }
         }
         let mut family = page.family(sum_metric);
-        for (group, topic, sum) in sums {
-            family.add(&[("consumergroup", group), ("topic", topic)], sum as f64);
-        }
+        sums.into_iter().for_each(|(labels, sum)| family.add(&labels, sum as f64));
     }
 }
 
-/// Returns the groups, with the committed offsets of all partitions of the topics that they consume; -1 for partitions
-/// without one.
+impl Group {
+    /// Returns an upper bound for the text of the group: a line for its members, and two for each partition and topic.
+    fn max_bytes(&self) -> usize {
+        // Escaping may double the name.
+        let line = LINE_BYTES + 2 * self.name.len();
+        line + self.topics.iter().map(|topic| 2 * (topic.partitions + 1) * (line + topic.name.len())).sum::<usize>()
+    }
+}
+
+/// Returns the groups, with their committed offsets in existing topics.
 async fn groups(node: &Node) -> Vec<Group> {
     let mut found = Vec::new();
     for pending in node.send_to_all_groups(&Request::ListGroups(ListGroups::default())) {
@@ -81,7 +126,9 @@ async fn groups(node: &Node) -> Vec<Group> {
         found.extend(groups);
     }
     let mut groups = Vec::new();
+    let mut slice = TimeSlice::default();
     for listed in found {
+        slice.yield_if_over().await;
         let members = match listed.group_type {
             "consumer" => Request::ConsumerGroupDescribe(listed.group.clone()),
             _ => Request::DescribeGroup(DescribeGroup { group: listed.group.clone(), knows_missing_groups: false }),
@@ -102,18 +149,13 @@ async fn groups(node: &Node) -> Vec<Group> {
             continue;
         };
         let published = node.published();
-        let mut offsets: BTreeMap<TopicName, BTreeMap<PartitionIndex, Offset>> = BTreeMap::new();
-        for fetched in topics {
-            let Some(topic) = published.image.topic(&fetched.name) else { continue };
-            let partitions = offsets.entry(fetched.name).or_default();
-            partitions.extend(topic.partitions.keys().map(|index| (*index, Offset::NONE)));
-            for partition in fetched.partitions {
-                partitions.entry(partition.index).and_modify(|offset| *offset = partition.offset);
-            }
-        }
-        groups.push(Group { name: listed.group, members, offsets });
+        let topics = topics.into_iter().filter_map(|fetched| {
+            let partitions = published.image.topic(&fetched.name)?.partitions.size();
+            let committed = fetched.partitions.iter().map(|partition| (partition.index, partition.offset)).collect();
+            Some(TopicOffsets { name: fetched.name, partitions, committed })
+        });
+        groups.push(Group { name: listed.group, members, topics: topics.collect() });
     }
-    groups.sort_by(|a, b| a.name.cmp(&b.name));
     groups
 }
 

@@ -40,8 +40,7 @@ pub fn write(page: &mut Page, node: &Node) {
     let (topics, sums) = node.metrics.topics.collect();
     let counter = |metrics: &TopicMetrics, at: usize| metrics.counters()[at].get() as f64;
     for (at, metric) in TRAFFIC.into_iter().enumerate() {
-        let mut family = page.family(metric);
-        family.add(&[], counter(&sums, at));
+        let mut family = page.topic_family(metric, counter(&sums, at));
         topics.iter().for_each(|(topic, metrics)| family.add(&[("topic", topic)], counter(metrics, at)));
     }
     let counters: [(&Metric, &Counter); 4] = [

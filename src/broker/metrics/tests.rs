@@ -23,28 +23,38 @@ fn value(page: &str, series: &str) -> f64 {
     line.unwrap_or_else(|| panic!("{series} is missing in\n{page}")).parse().unwrap()
 }
 
+async fn create_orders(client: &mut TestClient, partitions: i32) {
+    let topic = CreatableTopic::default().with_name(text("orders").into()).with_num_partitions(partitions);
+    let request = CreateTopicsRequest::default().with_topics(vec![topic.with_replication_factor(1)]);
+    assert_eq!(client.send(7, 7, &request.with_timeout_ms(10_000)).await.topics[0].error_code, 0);
+}
+
+/// Commits an offset of the topic `orders`.
+async fn commit(client: &mut TestClient, group: &str, index: i32, offset: i64) {
+    let group = StrBytes::from_string(group.to_owned());
+    // Creates the topic of the offsets.
+    let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![group.clone()]);
+    while client.send(4, 4, &find).await.coordinators[0].error_code != 0 {}
+    let partition = OffsetCommitRequestPartition::default().with_partition_index(index).with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default().with_name(text("orders").into()).with_partitions(vec![partition]);
+    let commit = OffsetCommitRequest::default().with_group_id(group.into()).with_topics(vec![topic]);
+    let commit = commit.with_generation_id_or_member_epoch(-1);
+    while client.send(8, 8, &commit).await.topics[0].partitions[0].error_code != 0 {}
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn every_metric_is_reported_and_the_traffic_counted() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[("ottla.metrics.listener", "127.0.0.1:0")]).await;
     let mut client = TestClient::connect(running.addresses()[0]).await;
-    let topic = CreatableTopic::default().with_name(text("orders").into()).with_num_partitions(2);
-    let request = CreateTopicsRequest::default().with_topics(vec![topic.with_replication_factor(1)]);
-    assert_eq!(client.send(7, 7, &request.with_timeout_ms(10_000)).await.topics[0].error_code, 0);
+    create_orders(&mut client, 2).await;
     let mut batch = BatchBuilder::new(BatchSettings::default());
     (0..5).for_each(|_| batch.append(None, Some(b"order"), &[], Timestamp(1)));
     let data = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
     let topic = TopicProduceData::default().with_name(text("orders").into()).with_partition_data(vec![data]);
     let request = ProduceRequest::default().with_acks(1).with_topic_data(vec![topic]);
     assert_eq!(client.send(12, 12, &request).await.responses[0].partition_responses[0].error_code, 0);
-    // Creates the topic of the offsets.
-    let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![text("billing")]);
-    while client.send(4, 4, &find).await.coordinators[0].error_code != 0 {}
-    let partition = OffsetCommitRequestPartition::default().with_partition_index(0).with_committed_offset(2);
-    let topic = OffsetCommitRequestTopic::default().with_name(text("orders").into()).with_partitions(vec![partition]);
-    let commit = OffsetCommitRequest::default().with_group_id(text("billing").into()).with_topics(vec![topic]);
-    let commit = commit.with_generation_id_or_member_epoch(-1);
-    while client.send(8, 8, &commit).await.topics[0].partitions[0].error_code != 0 {}
+    commit(&mut client, "billing", 0, 2).await;
 
     let pages = NodePages::new(running.metrics_sources().unwrap(), Console::default());
     let page = pages.collect().await;
@@ -98,4 +108,36 @@ async fn the_traffic_for_the_metadata_log_is_counted() {
     assert_eq!(value(&page, "kafka_server_raftmetrics_current_vote"), -1.0);
     broker.stop().await.unwrap();
     controller.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_with_long_names_do_not_fill_the_page() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[]).await;
+    let mut client = TestClient::connect(running.addresses()[0]).await;
+    create_orders(&mut client, 100).await;
+    for number in 0..15 {
+        commit(&mut client, &format!("{number:030000}"), 0, 0).await;
+    }
+    commit(&mut client, "billing", 0, 0).await;
+    let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
+    assert!(page.len() < 64 << 20, "{} bytes", page.len());
+    assert_eq!(value(&page, "ottla_consumergroups_omitted"), 10.0);
+    assert_eq!(value(&page, "kafka_consumergroup_lag_sum{consumergroup=\"billing\",topic=\"orders\"}"), 0.0);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn extreme_offsets_do_not_overflow() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[]).await;
+    let mut client = TestClient::connect(running.addresses()[0]).await;
+    create_orders(&mut client, 3).await;
+    for (index, offset) in (0..).zip([i64::MAX, i64::MAX, i64::MIN]) {
+        commit(&mut client, "billing", index, offset).await;
+    }
+    let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
+    let sum = value(&page, "kafka_consumergroup_current_offset_sum{consumergroup=\"billing\",topic=\"orders\"}");
+    assert_eq!(sum, i64::MAX as f64);
+    running.stop().await.unwrap();
 }
