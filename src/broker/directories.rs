@@ -82,6 +82,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
             recovery_threads_per_dir: NonZeroUsize::new(logs.recovery_threads_per_data_dir.max(1) as usize)
                 .unwrap_or(NonZeroUsize::MIN),
             retention_check_ms: logs.retention_check_interval_ms,
+            file_delete_delay_ms: logs.segment_delete_delay_ms,
             flush_check_ms: logs.flush_scheduler_interval_ms,
             recovery_point_ms: i64::from(logs.flush_offset_checkpoint_interval_ms),
             log_start_ms: i64::from(logs.flush_start_offset_checkpoint_interval_ms),

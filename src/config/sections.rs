@@ -77,6 +77,7 @@ sections! {
 
     /// Maintenance of the log directories, and the log cleaner.
     ServerLogsConfig {
+        segment_delete_delay_ms: i64 = "log.segment.delete.delay.ms",
         retention_check_interval_ms: i64 = "log.retention.check.interval.ms",
         flush_scheduler_interval_ms: i64 = "log.flush.scheduler.interval.ms",
         flush_offset_checkpoint_interval_ms: i32 = "log.flush.offset.checkpoint.interval.ms",

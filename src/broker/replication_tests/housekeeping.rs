@@ -47,3 +47,17 @@ async fn checkpoints_are_written_while_the_controller_does_not_respond() {
     .await;
     broker.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_files_of_a_deleted_partition_are_removed_after_the_configured_delay() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(1, &dir, &[("log.segment.delete.delay.ms", "0")]).await;
+    let (logs, at) = (&node(&broker).logs, TopicPartition::new(TOPIC, 0));
+    logs.get_or_create(&at, host::random::uuid(), None, &LogConfig::default()).unwrap();
+    assert!(logs.delete(&at).unwrap());
+    until("the files are removed", || {
+        std::fs::read_dir(dir.path()).unwrap().all(|it| !it.unwrap().file_name().to_string_lossy().ends_with("-delete"))
+    })
+    .await;
+    broker.stop().await.unwrap();
+}
