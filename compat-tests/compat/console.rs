@@ -1,5 +1,5 @@
 //! The console in a browser: finds a record among a million, shows why a group rebalanced, resets it, aborts a hanging
-//! transaction, moves replicas, and opens all pages with 10,000 partitions.
+//! transaction, moves replicas, and opens all pages with 10,000 partitions and 2,000 groups.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -12,11 +12,13 @@ use super::Entry;
 use super::clients::Installed;
 use super::harness::Harness;
 use super::metrics;
+use crate::bench::commits;
 use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs};
 use crate::raw::Connection;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Transactional, produced};
 
+const GROUPS: i32 = 2_000;
 const RECORDS: u32 = 1_000_000;
 /// A producer id that no coordinator has given out.
 const PRODUCER_ID: i64 = 987_654;
@@ -48,7 +50,22 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         let create = ["topic", "create", topic, "--partitions", "5000", "--replication-factor", "1"];
         programs::ottla(&[&create[..], &["--bootstrap-server", &brokers]].concat(), b"")?.ok()?;
     }
+    create_groups(&brokers, "wide-0")?;
     Ok(format!("{worked}; {}", browse(&console, "wide")?))
+}
+
+/// Creates groups with committed offsets of five partitions each.
+fn create_groups(brokers: &str, topic: &str) -> Result<()> {
+    let mut connections = brokers.split(',').map(Connection::open).collect::<Result<Vec<_>>>()?;
+    for number in 0..GROUPS {
+        let frame = commits::commit(&format!("group-{number}"), topic, 2 * number..2 * number + 5, 0)?;
+        let since = Stopwatch::start();
+        // Only the coordinator accepts it.
+        while !connections.iter_mut().any(|it| it.exchange(frame.clone()).and_then(commits::check_committed).is_ok()) {
+            ensure!(since.left_of(TIMEOUT).is_some(), "no broker accepts the offsets of group {number}");
+        }
+    }
+    Ok(())
 }
 
 /// Runs a part of the script, and returns the times that it prints.

@@ -1,13 +1,18 @@
 //! Groups, their members and their lag.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use maud::{Markup, html};
+use model::TopicPartition;
 use tools::queries::{self, Cluster, DescribedGroup, ListedGroup, Member, PartitionOffset};
 use web::Request;
 
 use crate::layout::{self, Column, link};
 use crate::{Failure, activity, required};
+
+/// Time limit for reading the records whose age is the lag in time.
+const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub async fn list(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
     let listed = queries::groups(&mut cluster).await?;
@@ -41,6 +46,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
     let rebalances = activity::rebalances(&mut cluster, &group).await;
     let (shown, pages) = layout::paged(request, std::mem::take(&mut group.offsets));
     group.offsets = shown;
+    let unread = queries::first_unread_timestamps(cluster, &group.offsets, LAG_TIMEOUT).await;
     let content = html! {
         p {
             (group.group.state) " · " (group.group.r#type) " protocol · coordinator " (group.coordinator)
@@ -50,7 +56,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
         @if group.members.is_empty() { p.quiet { "None." } } @else { (members(&group)) }
         h2 { "Offsets" }
         p { a.action href=(link("/seek", &[("group", &name)])) { "Reset the offsets…" } }
-        @if group.offsets.is_empty() { p.quiet { "None are committed." } } @else { (offsets(&group)) (pages) }
+        @if group.offsets.is_empty() { p.quiet { "None are committed." } } @else { (offsets(&group, &unread)) (pages) }
         (rebalances)
     };
     Ok(layout::page(&name, "Groups", &content))
@@ -69,7 +75,8 @@ fn members(group: &DescribedGroup) -> Markup {
     layout::table(columns, group.members.iter().map(row))
 }
 
-fn offsets(group: &DescribedGroup) -> Markup {
+/// Returns the table of committed offsets. `unread` has the timestamps of the first unread records.
+fn offsets(group: &DescribedGroup, unread: &BTreeMap<TopicPartition, i64>) -> Markup {
     let client = |id: &String| group.members.iter().find(|member| member.id == *id).map(|member| &member.client_id);
     let columns = [
         Column::Text("Topic"),
@@ -77,15 +84,18 @@ fn offsets(group: &DescribedGroup) -> Markup {
         Column::Number("Committed"),
         Column::Number("End offset"),
         Column::Number("Lag"),
+        Column::Number("Lag in time"),
         Column::Text("Client"),
     ];
     let row = |offset: &PartitionOffset| {
+        let timestamp = unread.get(&TopicPartition::new(offset.topic.as_str(), offset.partition));
         [
             html! { a href=(link("/topic", &[("name", &offset.topic)])) { (offset.topic) } },
             html! { (offset.partition) },
             html! { (layout::number_if_known(offset.committed_offset)) },
             html! { (layout::number_if_known(offset.end_offset)) },
             html! { (layout::number_if_known(offset.lag)) },
+            html! { (timestamp.copied().and_then(layout::age).as_deref().unwrap_or("–")) },
             html! { (offset.member.as_ref().and_then(client).map_or("–", String::as_str)) },
         ]
     };

@@ -173,15 +173,22 @@ pub fn bytes(bytes: i64) -> String {
 
 /// Returns a time, with its age.
 pub fn time(ms: i64) -> Markup {
-    let seconds = (now().0 - ms) / 1_000;
-    let age = match seconds {
-        ..0 => String::new(),
-        0..120 => format!("{seconds} s ago"),
-        120..7_200 => format!("{} min ago", seconds / 60),
-        7_200..172_800 => format!("{} h ago", seconds / 3_600),
-        _ => format!("{} days ago", seconds / 86_400),
-    };
-    html! { time { (tools::queries::format_datetime(ms)) } " " span.quiet { (age) } }
+    html! {
+        time { (tools::queries::format_datetime(ms)) }
+        @if let Some(age) = age(ms) { " " span.quiet { (age) " ago" } }
+    }
+}
+
+/// Returns the age of a time, which is in milliseconds since the Unix epoch; `None` if it is in the future.
+pub fn age(ms: i64) -> Option<String> {
+    let seconds = now().0.saturating_sub(ms) / 1_000;
+    Some(match seconds {
+        ..0 => return None,
+        0..120 => format!("{seconds} s"),
+        120..7_200 => format!("{} min", seconds / 60),
+        7_200..172_800 => format!("{} h", seconds / 3_600),
+        _ => format!("{} days", seconds / 86_400),
+    })
 }
 
 /// Returns node ids.

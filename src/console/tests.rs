@@ -1,6 +1,7 @@
 //! Pages of a running broker.
 
 mod activity;
+mod groups;
 mod replication;
 
 use std::io::{Read, Write};
@@ -56,7 +57,7 @@ async fn send(console: &Console, path: &str, fields: &[(&str, &str)]) -> String 
     page
 }
 
-/// Writes records with these keys and values to a new topic.
+/// Writes records with these keys and values to a new topic. Their timestamps are an hour apart, and end now.
 async fn write(cluster: &mut Cluster, topic: &'static str, records: &[(&str, &str)]) {
     write_batch(cluster, topic, records, BatchSettings::default()).await;
 }
@@ -69,8 +70,9 @@ async fn write_batch(cluster: &mut Cluster, topic: &'static str, records: &[(&st
     assert_eq!(cluster.call(&request).await.unwrap().topics[0].error_code, 0);
     let transactional_id = settings.is_transactional.then(|| StrBytes::from_static_str(TRANSACTIONAL_ID).into());
     let mut batch = BatchBuilder::new(settings);
-    for (key, value) in records {
-        batch.append(Some(key.as_bytes()), Some(value.as_bytes()), &[], Timestamp(1));
+    let now = host::clock::now().0;
+    for (hours, (key, value)) in (0..records.len() as i64).rev().zip(records) {
+        batch.append(Some(key.as_bytes()), Some(value.as_bytes()), &[], Timestamp(now - hours * 3_600_000));
     }
     let partition = PartitionProduceData::default().with_records(Some(batch.build().unwrap()));
     let data = TopicProduceData::default().with_name(name.into()).with_partition_data(vec![partition]);

@@ -13,7 +13,7 @@ pub use crate::consume::search::{Found, FoundHeader, FoundRecord, Search, search
 pub use crate::error::ToolError;
 pub use crate::group::describe::{DescribedGroup, Member, PartitionOffset, groups as described_groups};
 pub use crate::group::events::{GroupEvent, events as group_events};
-pub use crate::group::lag::lags;
+pub use crate::group::lag::{first_unread_timestamps, lags};
 pub use crate::group::list::{ListedGroup, groups};
 pub use crate::options::Options;
 pub use crate::partition::progress::percent_copied;

@@ -3,14 +3,19 @@
 // Arguments: the address of the console, `work` or `wide`, and a folder for screenshots or nothing. `compat/console.rs` prepares the cluster:
 // a topic `orders` with a million records, a hanging transaction on `payments`, and a group `billing` that lost a member.
 
+import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { modules, TIMEOUT } from './contract.mjs'
 
 const { chromium } = createRequire(modules)('playwright-core')
 const [, , address, part, pictures] = process.argv
 
-const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox'] })
-const context = await browser.newContext({ viewport: { width: 1100, height: 760 } })
+const DESKTOP = { width: 1100, height: 760 }
+const PHONE = { width: 390, height: 760 }
+
+const executablePath = process.env.PATH.split(':').map(folder => `${folder}/chromium`).find(existsSync)
+const browser = await chromium.launch({ executablePath })
+const context = await browser.newContext({ viewport: DESKTOP })
 const page = await context.newPage()
 page.setDefaultTimeout(TIMEOUT)
 const errors = []
@@ -38,8 +43,16 @@ async function click (name) {
   return Math.round(performance.now() - start)
 }
 
+/** Checks that the page fits on a phone. Takes screenshots on request, the phone's in dark mode. */
 async function picture (name) {
   if (pictures) await page.screenshot({ path: `${pictures}/${name}.png` })
+  await page.setViewportSize(PHONE)
+  await page.emulateMedia({ colorScheme: 'dark' })
+  if (pictures) await page.screenshot({ path: `${pictures}/${name}-phone.png` })
+  const width = await page.evaluate(() => document.documentElement.scrollWidth)
+  if (width > PHONE.width) throw new Error(`${page.url()} is ${width} pixels wide on a phone`)
+  await page.setViewportSize(DESKTOP)
+  await page.emulateMedia({ colorScheme: 'light' })
 }
 
 async function findRecord () {
@@ -106,10 +119,10 @@ async function moveReplicas () {
   console.log('moved replicas')
 }
 
-/** Opens all pages while the cluster has 10,000 partitions. */
+/** Opens all pages while the cluster has 10,000 partitions and 2,000 groups. */
 async function openWidePages () {
   const paths = ['/', '/topics', '/topic?name=wide-0', '/records?topic=orders', '/groups', '/group?name=billing',
-    '/replication', '/controllers', '/transactions', '/clients', '/configs?type=topic&name=wide-0&all=1']
+    '/replication', '/changes', '/controllers', '/transactions', '/clients', '/configs?type=topic&name=wide-0&all=1']
   const times = {}
   for (const path of [...paths, ...paths]) {
     const start = performance.now()
@@ -117,7 +130,7 @@ async function openWidePages () {
     times[path] = Math.round(performance.now() - start)
   }
   const [path, time] = Object.entries(times).reduce((a, b) => a[1] > b[1] ? a : b)
-  console.log(`with 10,000 partitions the slowest page, ${path}, took ${time} ms: ${JSON.stringify(times)}`)
+  console.log(`with 10,000 partitions and 2,000 groups the slowest page, ${path}, took ${time} ms: ${JSON.stringify(times)}`)
   // On an idle machine none takes 200 ms.
   if (time >= 5_000) throw new Error(`${path} took ${time} ms`)
 }

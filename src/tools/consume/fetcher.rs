@@ -24,7 +24,7 @@ use crate::protocol::topic_name;
 const MAX_WAIT_MS: i32 = 500;
 /// The size of a response, unless its first batch is larger.
 const MAX_BYTES: i32 = 16 << 20;
-/// The share of one partition in a response.
+/// The default share of one partition in a response.
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
 /// Time without any response before the command fails.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
@@ -33,6 +33,8 @@ const RETRY_TIMEOUT_MS: u64 = 120_000;
 pub struct Fetcher {
     cluster: Cluster,
     is_read_committed: bool,
+    /// The share of one partition in a response, in bytes.
+    max_partition_bytes: i32,
     /// The partitions that have not reached their end.
     partitions: BTreeMap<TopicPartition, Partition>,
     /// The leaders of all partitions of the topics, and the ids of the topics.
@@ -83,6 +85,7 @@ impl Fetcher {
         Self {
             cluster,
             is_read_committed,
+            max_partition_bytes: MAX_PARTITION_BYTES,
             partitions,
             leaders: BTreeMap::new(),
             ids: BTreeMap::new(),
@@ -93,6 +96,16 @@ impl Fetcher {
             failing_since: None,
             restart: Position::Latest,
         }
+    }
+
+    /// Limits the share of one partition in a response (`max.partition.fetch.bytes`). Its first batch may be larger.
+    pub fn with_max_partition_bytes(self, max_partition_bytes: i32) -> Self {
+        Self { max_partition_bytes, ..self }
+    }
+
+    /// Stops fetching the partitions for which `is_needed` returns false.
+    pub fn retain(&mut self, is_needed: impl Fn(&TopicPartition) -> bool) {
+        self.partitions.retain(|partition, _| is_needed(partition));
     }
 
     /// Returns the cluster, for other requests.
@@ -216,7 +229,7 @@ impl Fetcher {
                 FetchPartition::default()
                     .with_partition(index)
                     .with_fetch_offset(state.map_or(0, |state| state.next_offset))
-                    .with_partition_max_bytes(MAX_PARTITION_BYTES)
+                    .with_partition_max_bytes(self.max_partition_bytes)
             };
             FetchTopic::default()
                 .with_topic(topic_name(&name))

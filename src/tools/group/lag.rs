@@ -1,17 +1,24 @@
-//! The total lag of many groups, with few requests.
+//! The lag of groups, in records and in time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
 use model::TopicPartition;
 
+use super::describe::PartitionOffset;
 use super::list::ListedGroup;
 use super::offsets::offsets_of;
 use crate::cluster::Cluster;
+use crate::consume::fetcher::{Fetcher, Progress};
+use crate::consume::format::ConsumedRecord;
 use crate::error::ToolError;
 use crate::leaders::{self, LATEST};
 use crate::protocol::string;
+
+/// The bytes to fetch from a partition of which only one record is needed: the default `batch.size` of producers.
+const FIRST_RECORD_BYTES: i32 = 16 << 10;
 
 /// Returns the number of records that each group has not committed yet, of one topic or of all. Groups without committed
 /// offsets, or that the client may not see, are missing. The lag is `None` if no partition has a leader.
@@ -47,4 +54,34 @@ pub async fn lags(
     let sum = |offsets: &BTreeMap<TopicPartition, i64>| offsets.iter().filter_map(lag).reduce(|sum, lag| sum + lag);
     let with_offsets = committed.iter().filter(|(_, offsets)| !offsets.is_empty());
     Ok(with_offsets.map(|(name, offsets)| (name.clone(), sum(offsets))).collect())
+}
+
+/// Returns for each partition the timestamp of the first record that a group has not committed yet, in milliseconds since
+/// the Unix epoch. Partitions without such a record are missing. So are those that were not read before the timeout or
+/// the first error, such as a topic that the client may not read.
+pub async fn first_unread_timestamps(
+    cluster: Cluster,
+    offsets: &[PartitionOffset],
+    timeout: Duration,
+) -> BTreeMap<TopicPartition, i64> {
+    let ranges = offsets.iter().filter_map(|offset| {
+        let partition = TopicPartition::new(offset.topic.as_str(), offset.partition);
+        Some(((partition.clone(), offset.committed_offset?), (partition, offset.end_offset?)))
+    });
+    let (starts, ends) = ranges.unzip();
+    let mut fetcher = Fetcher::new(cluster, starts, Some(ends), false).with_max_partition_bytes(FIRST_RECORD_BYTES);
+    let mut timestamps = BTreeMap::new();
+    let read = async {
+        loop {
+            let visit = |record: ConsumedRecord<'_>| {
+                timestamps.entry(TopicPartition::new(record.topic, record.partition)).or_insert(record.timestamp);
+            };
+            let Ok(Progress::Continues) = fetcher.next(visit).await else { break };
+            fetcher.retain(|partition| !timestamps.contains_key(partition));
+        }
+    };
+    let _ = host::task::timeout(timeout, read).await;
+    // -1 is a record without a timestamp.
+    timestamps.retain(|_, timestamp| *timestamp >= 0);
+    timestamps
 }

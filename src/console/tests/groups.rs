@@ -1,0 +1,29 @@
+//! The page of a group.
+
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
+
+use super::*;
+
+async fn commit(cluster: &mut Cluster, offset: i64) {
+    let text = StrBytes::from_static_str;
+    let partitions = vec![OffsetCommitRequestPartition::default().with_committed_offset(offset)];
+    let topic = OffsetCommitRequestTopic::default().with_name(text("orders").into()).with_partitions(partitions);
+    let request = OffsetCommitRequest::default().with_group_id(text("billing").into()).with_topics(vec![topic]);
+    let code = |response: &OffsetCommitResponse| response.topics[0].partitions[0].error_code;
+    assert_eq!(code(&cluster.call_coordinator(CoordinatorType::Group, "billing", &request, code).await.unwrap()), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lag_in_time_is_the_age_of_the_first_unread_record() {
+    let (_dir, running, console) = start(&[]).await;
+    let mut cluster = console.connect(None).await.ok().unwrap();
+    // The batch is larger than the share of its partition in a response.
+    write(&mut cluster, "orders", &[("key", &*"x".repeat(10_000)); 6]).await;
+    for (offset, lag, time) in [(0, 6, "5 h"), (2, 4, "3 h"), (6, 0, "–")] {
+        commit(&mut cluster, offset).await;
+        let (_, page) = get(&console, request("/group", &[("name", "billing")], None)).await;
+        assert!(page.contains(&format!(">{lag}</td><td class=\"number\">{time}</td>")), "{page}");
+    }
+    running.stop().await.unwrap();
+}
