@@ -15,6 +15,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("c++", "g++"),
     ("chromium", "chromium"),
     ("curl", "curl"),
+    ("curl-config", "libcurl4-openssl-dev"),
     ("kcat", "kcat"),
     ("make", "make"),
     ("mkfs.ext4", "e2fsprogs"),

@@ -6,12 +6,10 @@ use anyhow::{Context, Result, ensure};
 use super::harness::Harness;
 use super::options::Options;
 use super::{Entry, kerberos};
-use crate::kit::authorization_server::{AUDIENCE, AuthorizationServer, SECRET};
+use crate::kit::authorization_server::{AUDIENCE, AuthorizationServer, PACKAGE, SECRET, VALIDATOR};
 use crate::kit::kdc::{Kdc, login_module};
 use crate::kit::{Cluster, Layout, Tools};
 
-const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
-const VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 /// The nodes replace their tokens several times during the check.
 const TOKEN_SECONDS: u64 = 8;
 

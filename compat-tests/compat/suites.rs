@@ -101,6 +101,7 @@ pub fn entries(options: &Options) -> Result<Vec<Entry>> {
         }
     }
     entries.push(librdkafka::certificates::entry());
+    entries.extend(librdkafka::logins::entries(options));
     if options.all || options.names.iter().any(|name| name.contains("kills")) {
         let names = UNDER_KILLS.iter().map(|check| format!("suite {check}{KILLS_SUFFIX}"));
         entries.extend(names.map(|name| Entry::isolated(name, run_under_kills)));

@@ -1,4 +1,4 @@
-//! An authorization server for OAUTHBEARER: gives signed tokens to clients with a secret, and publishes its key.
+//! An authorization server for OAUTHBEARER: gives signed tokens to clients, and publishes its key.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -8,12 +8,16 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use anyhow::{Context, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
+use jsonwebtoken::{Algorithm, EncodingKey, Header, decode_header, encode};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData};
 use serde_json::{Value, json};
 
 use super::stopwatch;
 
+/// The Java package of Kafka's classes for OAUTHBEARER.
+pub const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
+/// The callback handler with which a listener verifies the tokens.
+pub const VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 /// The secret of every client.
 pub const SECRET: &str = "secret";
 /// The audience of the tokens.
@@ -67,6 +71,11 @@ impl AuthorizationServer {
         format!("{}/token", self.url)
     }
 
+    /// Returns a URL that gives expired tokens.
+    pub fn expired_token_url(&self) -> String {
+        format!("{}/expired", self.url)
+    }
+
     /// Returns the URL for `sasl.oauthbearer.jwks.endpoint.url`.
     pub fn keys_url(&self) -> String {
         format!("{}/keys", self.url)
@@ -77,9 +86,10 @@ impl AuthorizationServer {
         self.tokens.load(Ordering::Relaxed)
     }
 
-    /// Returns the variables that allow Kafka's clients to open the URL for tokens.
+    /// Returns the variables that allow Apache Kafka and its clients to open the URLs.
     pub fn environment(&self) -> Vec<(&'static str, String)> {
-        let option = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={}", self.token_url());
+        let option =
+            format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={},{}", self.token_url(), self.keys_url());
         vec![("JDK_JAVA_OPTIONS", option)]
     }
 }
@@ -89,7 +99,8 @@ impl State {
         let mut request = BufReader::new(client.try_clone()?);
         let (mut line, mut user, mut length) = (String::new(), None, 0);
         request.read_line(&mut line)?;
-        let is_for_keys = line.starts_with("GET /keys ");
+        let target = line.split(' ').nth(1).unwrap_or_default().to_owned();
+        let (path, query) = target.split_once('?').unwrap_or((&target, ""));
         loop {
             line.clear();
             request.read_line(&mut line)?;
@@ -100,11 +111,15 @@ impl State {
                 _ => {}
             }
         }
-        request.read_exact(&mut vec![0; length])?;
-        let (status, body) = match (is_for_keys, user) {
-            (true, _) => ("200 OK", self.keys.clone()),
-            (false, Some(user)) => ("200 OK", json!({"access_token": self.token(&user)?, "token_type": "Bearer"})),
-            (false, None) => ("401 Unauthorized", json!({"error": "invalid_client"})),
+        let mut form = vec![0; length];
+        request.read_exact(&mut form)?;
+        let user = user.or_else(|| asserted_user(&String::from_utf8_lossy(&form))).or_else(|| managed_identity(query));
+        let (status, body) = match (path, user) {
+            ("/keys", _) => ("200 OK", self.keys.clone()),
+            (_, Some(user)) => {
+                ("200 OK", json!({"access_token": self.token(&user, path == "/expired")?, "token_type": "Bearer"}))
+            }
+            (_, None) => ("401 Unauthorized", json!({"error": "invalid_client"})),
         };
         let body = body.to_string();
         let length = body.len();
@@ -119,11 +134,31 @@ impl State {
         (secret == SECRET).then(|| id.to_owned())
     }
 
-    fn token(&self, user: &str) -> Result<String> {
-        let now = stopwatch::now_ms() / 1_000;
-        let claims = json!({"sub": user, "aud": AUDIENCE, "iat": now, "exp": now + self.lifetime_seconds});
+    fn token(&self, user: &str, is_expired: bool) -> Result<String> {
+        let issued = stopwatch::now_ms() / 1_000 - if is_expired { 10 * self.lifetime_seconds } else { 0 };
+        let expires = issued + self.lifetime_seconds;
+        let claims = json!({"sub": user, "client_id": user, "aud": AUDIENCE, "iat": issued, "exp": expires});
         self.tokens.fetch_add(1, Ordering::Relaxed);
         let header = Header { kid: Some("one".to_owned()), ..Header::new(Algorithm::ES256) };
         Ok(encode(&header, &claims, &self.signing)?)
     }
+}
+
+/// Returns a user for a form with an assertion (RFC 7523) that uses RS256, and without a scope. The signature is not
+/// verified: no broker ever sees it.
+fn asserted_user(form: &str) -> Option<String> {
+    let assertion = parameter(form, "assertion")?;
+    let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(assertion.split('.').nth(1)?).ok()?).ok()?;
+    let is_valid = decode_header(assertion).ok()?.alg == Algorithm::RS256 && parameter(form, "scope").is_none();
+    claims.get("sub")?.as_str().filter(|_| is_valid).map(str::to_owned)
+}
+
+/// Returns the client of a complete query in the format of Azure's instance metadata service.
+fn managed_identity(query: &str) -> Option<String> {
+    parameter(query, "api-version").and(parameter(query, "resource"))?;
+    parameter(query, "client_id").map(str::to_owned)
+}
+
+fn parameter<'a>(parameters: &'a str, name: &str) -> Option<&'a str> {
+    parameters.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
 }

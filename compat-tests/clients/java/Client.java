@@ -1,6 +1,10 @@
 // The Java client, compiled and run with each tested version. ../README.md describes the scenarios.
 
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -66,6 +70,14 @@ public class Client {
         consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     }
 
+    static String readFile(String path) {
+        try {
+            return Files.readString(Path.of(path));
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
+    }
+
     Properties settings() {
         Properties settings = new Properties();
         settings.put("bootstrap.servers", address);
@@ -78,7 +90,9 @@ public class Client {
         } else if (scenario.equals("mtls")) {
             settings.put("security.protocol", "SSL");
             settings.put("ssl.keystore.type", "PEM");
-            settings.put("ssl.keystore.location", certificates + "/client-all.pem");
+            // Version 2.8 reads a key from a file only if it has a password.
+            settings.put("ssl.keystore.key", readFile(certificates + "/client-key.pem"));
+            settings.put("ssl.keystore.certificate.chain", readFile(certificates + "/client.pem"));
         }
         if (certificates != null) {
             settings.put("ssl.truststore.type", "PEM");

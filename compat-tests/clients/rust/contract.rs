@@ -63,8 +63,7 @@ pub trait Client {
     }
 }
 
-/// Returns librdkafka's settings for the security of the scenario.
-#[allow(dead_code, reason = "not every client is based on librdkafka")]
+/// Returns the settings for the security of the scenario, with librdkafka's names.
 pub fn security() -> Vec<(&'static str, String)> {
     let Ok(folder) = std::env::var("OTTLA_CERTIFICATES") else { return Vec::new() };
     let file = |name: &str| format!("{folder}/{name}");

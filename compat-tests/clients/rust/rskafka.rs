@@ -9,8 +9,10 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use contract::{Client, Record, TIMEOUT};
 use rskafka::BackoffConfig;
-use rskafka::client::ClientBuilder;
 use rskafka::client::partition::{Compression, OffsetAt, PartitionClient, UnknownTopicHandling};
+use rskafka::client::{ClientBuilder, Credentials, SaslConfig};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::runtime::Runtime;
 
 struct Rskafka {
@@ -25,10 +27,29 @@ fn main() {
         let runtime = Runtime::new().expect("a runtime");
         let backoff =
             BackoffConfig { max_backoff: Duration::from_secs(1), deadline: Some(TIMEOUT), ..Default::default() };
-        let client = ClientBuilder::new(vec![address.to_owned()]).backoff_config(backoff).build();
+        let client = secure(ClientBuilder::new(vec![address.to_owned()])).backoff_config(backoff).build();
         let client = runtime.block_on(client).expect("a client");
         Rskafka { topic: topic.to_owned(), runtime, client, partitions: BTreeMap::new() }
     });
+}
+
+/// Adds TLS with a login or a certificate, if the scenario has them.
+fn secure(builder: ClientBuilder) -> ClientBuilder {
+    let settings = BTreeMap::from_iter(contract::security());
+    if settings.is_empty() {
+        return builder;
+    }
+    let certificate = |key: &str| CertificateDer::from_pem_file(&settings[key]).expect("a certificate");
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(certificate("ssl.ca.location")).expect("an authority");
+    let tls = rustls::ClientConfig::builder().with_root_certificates(roots);
+    if let Some(user) = settings.get("sasl.username") {
+        let login = SaslConfig::ScramSha512(Credentials::new(user.clone(), settings["sasl.password"].clone()));
+        return builder.tls_config(Arc::new(tls.with_no_client_auth())).sasl_config(login);
+    }
+    let key = PrivateKeyDer::from_pem_file(&settings["ssl.key.location"]).expect("a key");
+    let tls = tls.with_client_auth_cert(vec![certificate("ssl.certificate.location")], key).expect("a matching key");
+    builder.tls_config(Arc::new(tls))
 }
 
 impl Rskafka {

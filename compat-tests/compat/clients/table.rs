@@ -66,7 +66,6 @@ pub const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("kcat", "reconnect", "it exits when its only broker is down"),
     ("kcat", "group-848", "Debian's librdkafka 2.0 supports only the classic protocol"),
     ("java-2.8", "group-848", "it supports only the classic protocol"),
-    ("java-2.8", "mtls", "its keys in PEM must have a password"),
     ("kafka-python", "group-848", "it supports only the classic protocol"),
     ("aiokafka", "group-848", "it supports only the classic protocol"),
     ("kafkajs", "group-848", "it supports only the classic protocol"),
@@ -79,8 +78,6 @@ pub const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("rskafka", "admin", "it cannot read or alter configs, or add partitions"),
     ("rskafka", "idempotent", "it has no idempotent producer"),
     ("rskafka", "transactions", "it has no transactional producer"),
-    ("rskafka", "sasl-ssl", "it is built without TLS"),
-    ("rskafka", "mtls", "it is built without TLS"),
     ("rskafka", "group", "it has no groups"),
     ("rskafka", "group-848", "it has no groups"),
 ];

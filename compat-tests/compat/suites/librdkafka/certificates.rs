@@ -1,15 +1,14 @@
 //! librdkafka's test 0097 of clients with trusted and untrusted certificates, in all formats. It needs a listener that
 //! demands a certificate. With TLS 1.3 it fails against Apache Kafka too, because the alert comes after the handshake.
 
-use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use super::{PACKAGE, program, states, unpack};
+use super::{openssl, program, states, with_fixtures};
 use crate::compat::Entry;
 use crate::compat::harness::Harness;
-use crate::kit::cache::{cached, run};
+use crate::kit::cache::run;
 use crate::kit::secure::{Login, SecureNode};
 use crate::kit::{Layout, jars};
 
@@ -40,16 +39,12 @@ fn with_certificates(harness: &Harness, name: &str) -> Result<String> {
     let layout = Layout::default().with("ssl.enabled.protocols", "TLSv1.2");
     let secure = SecureNode::new(&folder, layout, Login::Certificate)?;
     let here = &secure.certificates;
-    for command in OPENSSL {
-        let mut openssl = Command::new("openssl");
-        openssl.args(command.split(' '));
-        run(openssl, here)?;
-    }
+    openssl(OPENSSL, here)?;
     let pem = |name: &str| std::fs::read_to_string(here.join(name));
     std::fs::write(here.join("server-all.pem"), pem("server-key.pem")? + &pem("server.pem")?)?;
     let broker = secure.node.start(harness.options.against)?;
     let path = |file: &str| here.join(file).display().to_string();
-    let (conf, report, tests) = (path("test.conf"), here.join("report.json"), folder.join("tests"));
+    let (conf, report, tests) = (path("test.conf"), here.join("report.json"), with_fixtures(&folder)?);
     let lines = [
         ("bootstrap.servers", secure.address.clone()),
         ("security.protocol", "ssl".to_owned()),
@@ -59,10 +54,6 @@ fn with_certificates(harness: &Harness, name: &str) -> Result<String> {
         ("ssl.key.password", "secret".to_owned()),
     ];
     std::fs::write(&conf, lines.map(|(key, value)| format!("{key}={value}\n")).concat())?;
-    // The untrusted certificates come with the test.
-    let sources = cached("suite-librdkafka-fixtures", &[("source", PACKAGE)], |here| unpack(here, "/tests/fixtures"))?;
-    std::fs::create_dir(&tests)?;
-    symlink(sources.join("package/deps/librdkafka/tests/fixtures"), tests.join("fixtures"))?;
     let files = [
         ("SSL_pkcs", "client.p12"),
         ("SSL_pub_der", "client.der"),
