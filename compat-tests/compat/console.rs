@@ -14,6 +14,7 @@ use super::harness::Harness;
 use super::metrics;
 use crate::bench::commits;
 use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs};
+use crate::pause;
 use crate::raw::Connection;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Transactional, produced};
@@ -114,7 +115,7 @@ fn write_hanging(brokers: &str) -> Result<()> {
 fn lose_member(brokers: &str, folder: &Path) -> Result<()> {
     let output = folder.join("member.log");
     let mut member = Command::new("kcat");
-    member.args(["-b", brokers, "-G", GROUP, "-X", "session.timeout.ms=2000", "-X", "heartbeat.interval.ms=500"]);
+    member.args(["-b", brokers, "-G", GROUP, "-X", "session.timeout.ms=4000", "-X", "heartbeat.interval.ms=500"]);
     member.args(["-X", "auto.offset.reset=earliest", "-X", "auto.commit.interval.ms=100", "orders"]);
     member.stdin(Stdio::null()).stdout(std::fs::File::create(&output)?).stderr(Stdio::null());
     let mut member = member.spawn()?;
@@ -122,11 +123,14 @@ fn lose_member(brokers: &str, folder: &Path) -> Result<()> {
     let since = Stopwatch::start();
     while !has_committed(&describe()?.stdout) {
         ensure!(since.left_of(TIMEOUT).is_some(), "the group has committed nothing");
+        pause::short();
     }
     member.kill()?;
     member.wait()?;
+    let since = Stopwatch::start();
     while !describe()?.stdout.contains("Empty") {
         ensure!(since.left_of(TIMEOUT).is_some(), "the group keeps a dead member: {}", describe()?.stdout);
+        pause::short();
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use super::Entry;
 use super::harness::Harness;
@@ -37,31 +37,23 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         let input: String = (0..100).map(|n| format!("record {n}\n")).collect();
         programs::kcat(&brokers, &["-P", "-t", TOPIC, "-p", partition], input.as_bytes())?.ok()?;
     }
-    let consume = ["--topic", TOPIC, "--group", GROUP, "--from-beginning", "--max-messages", "120"];
+    // More than two partitions have, so that all three get a committed offset.
+    let consume = ["--topic", TOPIC, "--group", GROUP, "--from-beginning", "--max-messages", "220"];
     tool("org.apache.kafka.tools.consumer.ConsoleConsumer", &consume)?;
 
     let groups = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
     let expected = lags(&tool(groups, &["--describe", "--group", GROUP])?);
-    ensure!(expected.values().sum::<i64>() == 180, "{expected:?}");
-    let reported = pages(&cluster)?.concat();
-    let reported = expected.keys().map(|partition| {
+    ensure!(expected.values().sum::<i64>() == 80, "{expected:?}");
+    for (partition, lag) in &expected {
         let labels = format!("{{consumergroup=\"{GROUP}\",topic=\"{TOPIC}\",partition=\"{partition}\"}}");
-        let line = reported.lines().find_map(|line| line.strip_prefix(&format!("kafka_consumergroup_lag{labels} ")));
-        Ok((*partition, line.with_context(|| format!("no lag of partition {partition}"))?.parse()?))
-    });
-    let reported = reported.collect::<Result<BTreeMap<i32, i64>>>()?;
-    ensure!(reported == expected, "the lag is {reported:?}, not {expected:?}");
+        wait_for(&cluster, &format!("\nkafka_consumergroup_lag{labels} {lag}\n"))?;
+    }
 
     let subscription = ["--entity-type", "client-metrics", "--entity-name", "all", "--alter", "--add-config"];
     tool("kafka.admin.ConfigCommand", &[&subscription[..], &["metrics=*,interval.ms=500"]].concat())?;
     let load = ["--topic", TOPIC, "--num-records", "300", "--throughput", "100", "--record-size", "10"];
     tool("org.apache.kafka.tools.ProducerPerformance", &load)?;
-    let since = Stopwatch::start();
-    while !pages(&cluster)?.concat().contains("\norg_apache_kafka_producer_request_latency_avg{") {
-        if since.left_of(TIMEOUT).is_none() {
-            bail!("a producer's own metrics are missing");
-        }
-    }
+    wait_for(&cluster, "\norg_apache_kafka_producer_request_latency_avg{")?;
     Ok(format!("lag {}", expected.values().sum::<i64>()))
 }
 
@@ -73,6 +65,16 @@ fn lags(output: &str) -> BTreeMap<i32, i64> {
         Some((partition.parse().ok()?, lag.parse().ok()?))
     });
     rows.collect()
+}
+
+/// Waits until the metrics of a node contain this text.
+fn wait_for(cluster: &Cluster, text: &str) -> Result<()> {
+    let since = Stopwatch::start();
+    while !pages(cluster)?.concat().contains(text) {
+        ensure!(since.left_of(TIMEOUT).is_some(), "the metrics lack {text}");
+        crate::pause::short();
+    }
+    Ok(())
 }
 
 /// Returns the metrics of each node.

@@ -15,16 +15,22 @@
 
 mod runner;
 
+use std::time::Duration;
+
 use anyhow::{Result, bail};
 
 use super::differences::ignored_lines;
 use super::harness::{Harness, Target};
+use crate::kit::Stopwatch;
+use crate::pause;
 use runner::ScriptRunner;
 pub use runner::sort_isr;
 
 /// Attempts per command. Apache Kafka's nodes respond from a metadata image that may be a moment old, so only a
 /// persistent difference counts.
 const ATTEMPTS: usize = 6;
+/// Minimum time for these attempts: `ottla` runs six times within one garbage collection of Apache Kafka.
+const RETRY_TIME: Duration = Duration::from_secs(10);
 
 /// Runs the script line by line on both brokers and reports every output that differs.
 #[expect(clippy::print_stdout, reason = "--show is for the person at the terminal")]
@@ -36,7 +42,7 @@ pub fn compare(harness: &Harness, name: &str, script: &str, judged: &Target, ref
     let mut faults = Vec::new();
     let mut compared = 0;
     for line in lines {
-        let mut attempts = 0;
+        let (mut attempts, since) = (0, Stopwatch::start());
         let (ours, theirs) = loop {
             attempts += 1;
             let (ours, theirs) = std::thread::scope(|scope| {
@@ -45,9 +51,11 @@ pub fn compare(harness: &Harness, name: &str, script: &str, judged: &Target, ref
             });
             let Ok(theirs) = theirs else { bail!("`{line}` panicked") };
             let (ours, theirs) = (ours?, theirs?);
-            if ours == theirs || attempts == ATTEMPTS || !is_read_only(line) {
+            let is_persistent = attempts >= ATTEMPTS && since.left_of(RETRY_TIME).is_none();
+            if ours == theirs || is_persistent || !is_read_only(line) {
                 break (ours, theirs);
             }
+            pause::short();
         };
         compared += 1;
         if harness.options.show {
@@ -71,9 +79,10 @@ fn is_read_only(line: &str) -> bool {
         // A consumer in a group commits offsets.
         "consume" => !line.contains("--group"),
         "kill" | "stop" | "start" | "transaction" => false,
+        "ottla" if line.starts_with("ottla consume ") => !line.contains("--group"),
         "ottla" => {
             let verbs = [" list", " describe", " get", " diff", " why", " consume", " producers", " hanging"];
-            verbs.iter().any(|verb| line.contains(verb)) && !line.contains("--group")
+            verbs.iter().any(|verb| line.contains(verb))
         }
         "transactions" => !line.contains(" abort ") && !line.contains("forceTerminate"),
         "quorum" | "quorum-by" | "offsets" | "log-dirs" | "api-versions" => true,

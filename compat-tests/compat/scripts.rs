@@ -15,14 +15,14 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("tools log-dirs", include_str!("../scripts/log-dirs.txt")),
     ("ottla topic", include_str!("../scripts/ottla-topic.txt")),
     ("ottla produce", include_str!("../scripts/ottla-produce.txt")),
-    ("ottla config", include_str!("../scripts/ottla-config.txt")),
     ("tools clients", include_str!("../scripts/clients.txt")),
 ];
 
-/// These scripts list everything of a kind, so they run on brokers of their own.
+/// These scripts list everything of a kind, or change the broker, so they run on brokers of their own.
 const ISOLATED: &[(&str, &str)] = &[
     ("tools groups", include_str!("../scripts/groups.txt")),
     ("tools consumer groups", include_str!("../scripts/groups-consumer.txt")),
+    ("ottla config", include_str!("../scripts/ottla-config.txt")),
     ("ottla group", include_str!("../scripts/ottla-group.txt")),
     ("ottla quota", include_str!("../scripts/ottla-quota.txt")),
 ];

@@ -38,6 +38,8 @@ mod replication_tests;
 mod service;
 #[cfg(test)]
 mod test_client;
+#[cfg(test)]
+mod test_port;
 mod throttles;
 mod topic_settings;
 mod transactions;

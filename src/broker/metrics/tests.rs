@@ -86,7 +86,7 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_traffic_for_the_metadata_log_is_counted() {
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = crate::test_port::free_port();
     let node = async |id: i32, role: &str, listener: &str| {
         let dir = tempfile::tempdir().unwrap();
         let text = format!(

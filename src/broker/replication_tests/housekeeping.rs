@@ -30,7 +30,7 @@ async fn node_of(role: &str, id: i32, controller: u16, dir: &tempfile::TempDir) 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkpoints_are_written_while_the_controller_does_not_respond() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = crate::test_port::free_port();
     let controller = node_of("controller", 1, port, &dirs[0]).await;
     let broker = node_of("broker", 2, port, &dirs[1]).await;
     controller.stop().await.unwrap();

@@ -3,8 +3,10 @@
 
 #[path = "../test_client.rs"]
 mod test_client;
+#[path = "../test_port.rs"]
+mod test_port;
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 
 use broker::Running;
 use bytes::{Bytes, BytesMut};
@@ -25,13 +27,10 @@ use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{BrokerEpoch, ClusterId, ErrorCode, NodeId, Timestamp};
 use test_client::TestClient;
+use test_port::free_port;
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
 
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
-
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
 
 /// Sends a request to a node of this machine, over its own connection.
 async fn send<R: Request>(port: u16, version: i16, request: R) -> R::Response {

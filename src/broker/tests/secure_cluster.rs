@@ -1,6 +1,8 @@
 //! A cluster whose listeners all are SASL_SSL: the nodes log in to each other, and so does a client.
 
-use std::net::TcpListener;
+#[path = "../test_port.rs"]
+mod test_port;
+
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -8,10 +10,13 @@ use broker::{FormatOptions, Running};
 use bytes::Bytes;
 use client::{ChannelBuilder, Connection, Login};
 use config::NodeConfig;
+use host::clock::Instant;
+use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
+use kafka_protocol::messages::{CreateAclsRequest, CreateTopicsRequest, MetadataRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use model::ErrorCode;
 use security::Mechanism;
 use security::scram::ScramMechanism;
 use tls::ClientTls;
@@ -42,6 +47,8 @@ fn config(id: usize, ports: &[u16], dir: &tempfile::TempDir) -> NodeConfig {
          ssl.keystore.password=changeit
          ssl.truststore.location={STORES}/trust.p12
          ssl.truststore.password=changeit
+         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+         super.users=User:node
          log.dirs={dir}
         ",
         port = ports[id - 1],
@@ -51,40 +58,70 @@ fn config(id: usize, ports: &[u16], dir: &tempfile::TempDir) -> NodeConfig {
     NodeConfig::from_text(&text, &[]).unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nodes_log_in_to_each_other() {
-    let dirs: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
-    let ports: Vec<u16> =
-        (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()).collect();
-    let user = security::add_scram::parse("SCRAM-SHA-512=[name=node,password=n]", Bytes::from_static(b"salt")).unwrap();
-    let mut starting = Vec::new();
-    for (at, dir) in dirs.iter().enumerate() {
-        let config = config(at + 1, &ports, dir);
-        broker::format(&config, CLUSTER, FormatOptions { users: vec![user.clone()], ..Default::default() }).unwrap();
-        starting.push(host::task::spawn(Running::start(config)));
-    }
-    let mut nodes = Vec::new();
-    for node in starting {
-        nodes.push(node.await.unwrap().unwrap());
+/// Three nodes with the users `node` and `alice`.
+struct Cluster {
+    nodes: Vec<Running>,
+    ports: Vec<u16>,
+    dirs: Vec<tempfile::TempDir>,
+}
+
+impl Cluster {
+    async fn start() -> Self {
+        let dirs: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
+        let ports: Vec<u16> = (0..3).map(|_| test_port::free_port()).collect();
+        let users = ["node", "alice"].map(|name| {
+            let user = format!("SCRAM-SHA-512=[name={name},password=n]");
+            security::add_scram::parse(&user, Bytes::from_static(b"salt")).unwrap()
+        });
+        let mut starting = Vec::new();
+        for (at, dir) in dirs.iter().enumerate() {
+            let config = config(at + 1, &ports, dir);
+            broker::format(&config, CLUSTER, FormatOptions { users: users.to_vec(), ..Default::default() }).unwrap();
+            starting.push(host::task::spawn(Running::start(config)));
+        }
+        let mut nodes = Vec::new();
+        for node in starting {
+            nodes.push(node.await.unwrap().unwrap());
+        }
+        Self { nodes, ports, dirs }
     }
 
-    let tls = Some(ClientTls::new(&Arc::new(ArcSwap::from_pointee(config(1, &ports, &dirs[0]))), "SECURE").unwrap());
-    let mechanism = Mechanism::Scram(ScramMechanism::Sha512);
-    let login = Some(Login::Password { mechanism, user: "node".into(), password: "n".into() });
-    let channel = ChannelBuilder { tls, login, metrics: None };
-    let name = TopicName(StrBytes::from_static_str("t"));
-    for (at, node) in nodes.iter().enumerate() {
-        let (port, deadline) = (node.addresses()[0].port(), host::clock::monotonic().plus_ms(30_000));
-        let mut client = Connection::connect("localhost", port, &channel, -1, "test".into(), deadline).await.unwrap();
-        if at == 0 {
-            let topic =
-                CreatableTopic::default().with_name(name.clone()).with_num_partitions(3).with_replication_factor(3);
-            let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
-            let response = client.call(&request, deadline).await.unwrap();
-            assert_eq!(response.topics[0].error_code, 0, "{response:?}");
+    async fn log_in(&self, at: usize, user: &str) -> Connection {
+        let config = Arc::new(ArcSwap::from_pointee(config(1, &self.ports, &self.dirs[0])));
+        let mechanism = Mechanism::Scram(ScramMechanism::Sha512);
+        let login = Some(Login::Password { mechanism, user: user.into(), password: "n".into() });
+        let channel = ChannelBuilder { tls: Some(ClientTls::new(&config, "SECURE").unwrap()), login, metrics: None };
+        let port = self.nodes[at].addresses()[0].port();
+        Connection::connect("localhost", port, &channel, -1, "test".into(), deadline()).await.unwrap()
+    }
+
+    async fn stop(self) {
+        for node in self.nodes.into_iter().map(|node| host::task::spawn(node.stop())).collect::<Vec<_>>() {
+            node.await.unwrap().unwrap();
         }
+    }
+}
+
+fn deadline() -> Instant {
+    host::clock::monotonic().plus_ms(30_000)
+}
+
+/// Creates a topic and returns the error code.
+async fn create(client: &mut Connection, name: &str) -> i16 {
+    let name = TopicName(StrBytes::from_string(name.to_owned()));
+    let topic = CreatableTopic::default().with_name(name).with_num_partitions(3).with_replication_factor(3);
+    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+    client.call(&request, deadline()).await.unwrap().topics[0].error_code
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn nodes_log_in_to_each_other() {
+    let cluster = Cluster::start().await;
+    assert_eq!(create(&mut cluster.log_in(0, "node").await, "t").await, 0);
+    for at in 0..3 {
+        let (mut client, deadline) = (cluster.log_in(at, "node").await, deadline());
         // The followers fetch from their leaders, or they would leave the ISR.
-        let topic = MetadataRequestTopic::default().with_name(Some(name.clone()));
+        let topic = MetadataRequestTopic::default().with_name(Some(TopicName("t".into())));
         let request = MetadataRequest::default().with_topics(Some(vec![topic]));
         loop {
             let response = client.call(&request, deadline).await.unwrap();
@@ -95,7 +132,28 @@ async fn nodes_log_in_to_each_other() {
             assert!(host::clock::monotonic() < deadline, "{response:?}");
         }
     }
-    for node in nodes.into_iter().map(|node| host::task::spawn(node.stop())).collect::<Vec<_>>() {
-        node.await.unwrap().unwrap();
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_controller_authorizes_the_principal_in_an_envelope() {
+    let cluster = Cluster::start().await;
+    let (topic, prefixed, create_operation, allow) = (2, 4, 5, 3);
+    let acl = AclCreation::default()
+        .with_resource_type(topic)
+        .with_resource_name("alice-".into())
+        .with_resource_pattern_type(prefixed)
+        .with_principal("User:alice".into())
+        .with_host("*".into())
+        .with_operation(create_operation)
+        .with_permission_type(allow);
+    let request = CreateAclsRequest::default().with_creations(vec![acl]);
+    assert_eq!(cluster.log_in(0, "node").await.call(&request, deadline()).await.unwrap().results[0].error_code, 0);
+    // Two of the brokers forward over a connection on which they are super users.
+    for at in 0..3 {
+        let mut alice = cluster.log_in(at, "alice").await;
+        assert_eq!(create(&mut alice, &format!("alice-{at}")).await, 0);
+        assert_eq!(create(&mut alice, "other").await, ErrorCode::TopicAuthorizationFailed.code());
     }
+    cluster.stop().await;
 }

@@ -1,7 +1,10 @@
 //! librdkafka's test 0097 of clients with trusted and untrusted certificates, in all formats. It needs a listener that
 //! demands a certificate. With TLS 1.3 it fails against Apache Kafka too, because the alert comes after the handshake.
 
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
+use std::time::Duration;
+use std::{io, thread};
 
 use anyhow::{Context, Result, ensure};
 
@@ -10,15 +13,16 @@ use crate::compat::Entry;
 use crate::compat::harness::Harness;
 use crate::kit::cache::run;
 use crate::kit::secure::{Login, SecureNode};
-use crate::kit::{Layout, jars};
+use crate::kit::{Layout, Stopwatch, jars};
+use crate::pause;
 
 const TEST: &str = "0097_ssl_verify";
-/// librdkafka reports an unexpected error if the server's certificate arrives before its first read. So the server's key is
-/// large, which takes time, and several attempts are permitted.
-const ATTEMPTS: usize = 4;
+/// librdkafka reports another error than the test expects if the server's certificate arrives before its first read, as
+/// it may on a busy machine. So the handshakes with the bootstrap server are delayed.
+const HANDSHAKE_DELAY: Duration = Duration::from_millis(250);
 const OPENSSL: &[&str] = &[
     "req -x509 -newkey rsa:2048 -nodes -keyout ca-key.pem -out ca.pem -subj /CN=authority -days 30",
-    "req -newkey rsa:4096 -nodes -keyout server-key.pem -out server.csr -subj /CN=server \
+    "req -newkey rsa:2048 -nodes -keyout server-key.pem -out server.csr -subj /CN=server \
      -addext subjectAltName=DNS:localhost",
     "x509 -req -in server.csr -CA ca.pem -CAkey ca-key.pem -CAcreateserial -copy_extensions copy -out server.pem",
     "req -newkey rsa:2048 -nodes -keyout client-key.pem -out client.csr -subj /CN=client \
@@ -46,7 +50,7 @@ fn with_certificates(harness: &Harness, name: &str) -> Result<String> {
     let path = |file: &str| here.join(file).display().to_string();
     let (conf, report, tests) = (path("test.conf"), here.join("report.json"), with_fixtures(&folder)?);
     let lines = [
-        ("bootstrap.servers", secure.address.clone()),
+        ("bootstrap.servers", delaying_proxy(secure.address.clone())?),
         ("security.protocol", "ssl".to_owned()),
         ("ssl.ca.location", path("ca.pem")),
         ("ssl.certificate.location", path("client.pem")),
@@ -63,23 +67,42 @@ fn with_certificates(harness: &Harness, name: &str) -> Result<String> {
         ("SSL_ca_der", "ca.der"),
         ("SSL_all_cas_pem", "ca.pem"),
     ];
-    let program = program()?;
-    let attempt = || {
-        let mut command = Command::new(&program);
-        command
-            .args(["-p1", "-L"])
-            .envs(files.map(|(name, file)| (name, path(file))))
-            .envs([("SSL_password", "secret"), ("TESTS", "0097"), ("TEST_KAFKA_VERSION", jars::VERSION)])
-            .envs([("TEST_REPORT", report.as_os_str()), ("RDKAFKA_TEST_CONF", conf.as_ref())])
-            .env_remove("CI");
-        run(command, &tests)
-    };
-    let failures = (1..ATTEMPTS).take_while(|_| attempt().is_err()).count();
-    if failures == ATTEMPTS - 1 {
-        attempt()?;
-    }
+    let mut command = Command::new(program()?);
+    command
+        .args(["-p1", "-L"])
+        .envs(files.map(|(name, file)| (name, path(file))))
+        .envs([("SSL_password", "secret"), ("TESTS", "0097"), ("TEST_KAFKA_VERSION", jars::VERSION)])
+        .envs([("TEST_REPORT", report.as_os_str()), ("RDKAFKA_TEST_CONF", conf.as_ref())])
+        .env_remove("CI");
+    run(command, &tests)?;
     let state = states(&report)?.remove(TEST).context("the test did not run")?;
     ensure!(state == "PASSED", "{TEST}: {state}");
     broker.stop()?;
-    Ok(if failures > 0 { format!("after {failures} failures") } else { String::new() })
+    Ok(String::new())
+}
+
+/// Starts a proxy that connects each client to the broker after [`HANDSHAKE_DELAY`]. Returns its address.
+fn delaying_proxy(broker: String) -> Result<String> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = format!("localhost:{}", listener.local_addr()?.port());
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let broker = broker.clone();
+            thread::spawn(move || forward(&client, &broker));
+        }
+    });
+    Ok(address)
+}
+
+fn forward(client: &TcpStream, broker: &str) -> io::Result<()> {
+    // The delay starts with the ClientHello.
+    client.peek(&mut [0])?;
+    pause::until(Stopwatch::start(), HANDSHAKE_DELAY);
+    let broker = TcpStream::connect(broker)?;
+    let copy =
+        |mut from: &TcpStream, mut to: &TcpStream| io::copy(&mut from, &mut to).and(to.shutdown(Shutdown::Write));
+    thread::scope(|scope| {
+        scope.spawn(|| copy(client, &broker));
+        copy(&broker, client)
+    })
 }
