@@ -1,9 +1,9 @@
 //! Moves replicas between the log directories of this broker, each in a task of its own (`ReplicaAlterLogDirsManager`,
 //! `ReplicaAlterLogDirsThread`, KIP-113).
 //!
-//! [`Node::alter_log_dir`] starts a move. Its task copies records into a future log until that has caught up, has the
-//! controller assign the new directory, and then replaces the current log. `replication::alter_log_dirs` decides on the
-//! next step, `storage` copies.
+//! [`Node::alter_log_dir`] starts a move. Its task copies records into a future log until the copy has caught up, has
+//! the controller assign the new directory, and then replaces the current log. `replication::alter_log_dirs` decides on
+//! the next step, `storage` copies.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::node::Node;
 use crate::partition::{FutureReplica, Partition, ReplaceLogError};
 use crate::watchers::Watchers;
 
-/// Time after which an assignment that the metadata does not show is sent to the controller again.
+/// Time after which an assignment is resent to the controller if it has not appeared in the metadata.
 const ASSIGN_RETRY: Duration = Duration::from_secs(1);
 
 /// The moves in progress.
@@ -165,12 +165,12 @@ impl Node {
         }
     }
 
-    /// Queues an assignment for the controller if the replica's log directory, or the one that it is about to move to,
-    /// differs from the metadata (KIP-858).
+    /// Queues an assignment for the controller if the metadata does not show the replica's log directory, or its target
+    /// directory when a move is about to complete (KIP-858).
     pub fn report_directory_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
         let directory = match partition.log().is_corrupt() && registered.replicas.len() > 1 {
-            // A damaged replica serves nothing although its directory works: another broker has to become leader.
+            // Report a damaged replica as lost even though its directory works, so that another broker becomes leader.
             true => DirectoryId::LOST_DIR,
             false => partition.future().and_then(|future| future.directory()).unwrap_or(dir.id()),
         };
@@ -230,7 +230,7 @@ impl AlterLogDirsTask {
                 permit = self.acquire_permit(&permits).await;
                 NextStep::Continue
             } else if let Some(free) = node.throttles.alter_log_dirs.free_at() {
-                // Checked again before the throttle ends, since the rate may be raised.
+                // Recheck before the throttle time ends: the limit may be raised meanwhile.
                 let ms = free.min(node.backoff().at_most()).ms_since(host::clock::uptime());
                 drop(node);
                 self.sleep(Duration::from_millis(ms.max(1).unsigned_abs())).await;
@@ -257,13 +257,13 @@ impl AlterLogDirsTask {
         }
     }
 
-    /// Returns true if the partition is still hosted, and this is still its move.
+    /// Returns true if the partition is still hosted, and this move has not been cancelled or replaced.
     fn is_current(&self, node: &Node) -> bool {
         let hosted = node.partitions.get(self.partition.topic_id, self.partition.id.partition);
         hosted.is_some_and(|hosted| Arc::ptr_eq(&hosted, &self.partition)) && self.partition.is_moving_to(&self.future)
     }
 
-    /// Waits until fewer replicas are being copied. Returns `None` if the move has ended meanwhile.
+    /// Waits for a permit to copy. Returns `None` if the move has ended meanwhile.
     async fn acquire_permit(&mut self, permits: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
         tokio::select! {
             biased;
@@ -380,7 +380,7 @@ impl AlterLogDirsTask {
     fn failed(&self, node: &Node, error: &CopyError) -> NextStep {
         let partition = &self.partition;
         match error {
-            // Damaged records stay damaged, and other moves need the permit.
+            // Do not retry: the records stay damaged, and other moves need the permit.
             CopyError::Rejected(AppendError::Batch(_)) => {}
             CopyError::Rejected(error) => {
                 warn!(partition = %partition.id, %error, "copying to the future replica failed; it is retried");

@@ -1,4 +1,4 @@
-//! The broker's APIs and their versions: each row makes both an entry of ApiVersions and a dispatch to the handler.
+//! The broker's APIs and their versions: each row generates an ApiVersions entry and the dispatch to its handler.
 
 use std::sync::LazyLock;
 
@@ -25,8 +25,8 @@ use wire::txn_markers::WriteTxnMarkersRequest;
 
 use crate::node::Node;
 
-/// The APIs of a broker that does not serve metrics. The metrics of clients would have no use, as in Apache Kafka without a
-/// plug-in for them.
+/// The APIs of a broker that does not serve metrics. The client telemetry APIs are left out, as in Apache Kafka without
+/// a telemetry plugin.
 pub static WITHOUT_CLIENT_TELEMETRY: LazyLock<Vec<Api>> = LazyLock::new(|| {
     let is_telemetry = |key| matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
     APIS.iter().filter(|api| !is_telemetry(api.key)).copied().collect()

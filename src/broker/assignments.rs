@@ -31,11 +31,11 @@ impl Node {
             .with_broker_epoch(self.epoch().0)
             .with_directories(directories.collect());
         match self.controllers.call(request).await.map(|response| ErrorCode::from_code(response.error_code)) {
-            // Partitions that were deleted meanwhile have an error of their own in the response, and are not retried.
+            // Per-partition errors, as for partitions deleted meanwhile, are not retried.
             Ok(Some(ErrorCode::None)) => {}
             failed => {
                 tracing::debug!(response = ?failed, "AssignReplicasToDirs failed; it is retried");
-                // An assignment made meanwhile is newer and wins.
+                // Requeue the assignments, without overwriting newer ones made meanwhile.
                 let mut pending = self.pending_assignments.lock();
                 for (key, directory) in replicas {
                     pending.entry(key).or_insert(directory);

@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::text::{text, topic_name};
 
 /// The CreateTopics entry for `name`: an internal topic has its own partition count, replication factor and
-/// configuration, any other this broker's defaults.
+/// configuration; other topics get this broker's defaults.
 fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
     let (partitions, replication_factor, configs): (i32, i16, Vec<(&str, String)>) = match name.as_str() {
         "__consumer_offsets" => (

@@ -115,7 +115,7 @@ async fn clean_one(
             (job, bytes)
         })
         .await
-        // Otherwise the same log would be the filthiest again, and no other log would ever be compacted.
+        // Mark the log uncleanable, or it would be picked again and starve all other logs.
         .inspect_err(|_| log.set_uncleanable())?;
         let Some(bytes) = bytes else { break };
         let wait = throttler.lock().charge(bytes, host::clock::monotonic());
@@ -123,7 +123,7 @@ async fn clean_one(
             stop.sleep(Duration::from_millis(wait)).await;
         }
     }
-    // Deletes unfinished files, which may block.
+    // Dropping the job deletes its unfinished files, which may block.
     host::task::blocking(move || drop(job)).await?;
     Ok(true)
 }
@@ -131,7 +131,7 @@ async fn clean_one(
 /// Limits the I/O of all cleaner tasks together.
 struct Throttler {
     bytes_per_ms: f64,
-    /// The lead of the I/O over the limit, in milliseconds.
+    /// How far the I/O is ahead of the allowed rate, in milliseconds.
     ahead_ms: f64,
     at: Instant,
 }

@@ -3,10 +3,10 @@
 //!
 //! While no client has a quota, a request costs one atomic read here.
 //!
-//! `request_percentage` is a share of the time of one thread, as in Kafka. Ottla has no request threads. It measures the
-//! time for which the futures of a request are polled: decoding, handling and encoding, but not waiting for records,
-//! replicas or the controller. Sending the response is not included. A request counts once it is done, so the first
-//! response that is throttled for it is the next one.
+//! `request_percentage` is a share of the time of one thread, as in Kafka. Ottla has no request threads. It measures
+//! the time for which the futures of a request are polled: decoding, handling and encoding, but not waiting for
+//! records, replicas or the controller. Sending the response is not included. The time is recorded when the request
+//! completes, so it can throttle only later responses.
 
 mod request_time;
 
@@ -104,13 +104,13 @@ impl QuotaManagers {
         self.version.fetch_add(1, Relaxed);
     }
 
-    /// Returns a number that changes with the quotas.
+    /// Returns a version number that changes whenever the quotas do.
     pub fn version(&self) -> u64 {
         self.version.load(Relaxed)
     }
 
-    /// Returns the function that decides how long a request of `size` bytes throttles its client; `None` if it has no
-    /// quota. Consumers' fetches call [`QuotaManagers::record_fetch`] instead.
+    /// Returns the function that decides how long a request of `size` bytes throttles its client; `None` if the client
+    /// has no quota. Consumers' fetches call [`QuotaManagers::record_fetch`] instead.
     pub fn throttle_time(self: &Arc<Self>, context: &Context, size: usize) -> Option<ThrottleTime> {
         let is_produce = context.key() == ApiKey::Produce;
         if !(self.request.is_enabled() || is_produce && self.produce.is_enabled())
@@ -122,14 +122,14 @@ impl QuotaManagers {
         let (managers, context) = (self.clone(), context.clone());
         Some(Box::new(move |expects_response| {
             let bytes_time = if is_produce { managers.produce.record(&context, size as f64) } else { Duration::ZERO };
-            // Exempt as in Kafka, where acks=0 has no response that could report the time.
+            // acks=0 is exempt from the request quota, as in Kafka: no response could report the throttle time.
             let request_time = if expects_response { managers.request_throttle(&context) } else { Duration::ZERO };
             bytes_time.max(request_time)
         }))
     }
 
-    /// Counts a response with records for a consumer. If it returns a throttle time, the records are not to be sent, and
-    /// are not counted.
+    /// Charges a fetch response to the consumer's quota. If a throttle time is returned, the bytes are not charged and
+    /// the caller must not send the records.
     pub fn record_fetch(&self, context: &Context, bytes: usize) -> Option<Duration> {
         let bytes_time = self.fetch.record(context, bytes as f64);
         let time = bytes_time.max(self.request_throttle(context));
@@ -140,7 +140,7 @@ impl QuotaManagers {
         Some(time)
     }
 
-    /// Returns the most bytes that a consumer can fetch without being throttled for them alone. A larger response would
+    /// Returns the largest response size that does not exceed the consumer's quota on its own. A larger response would
     /// be throttled each time, and the consumer would never progress.
     pub fn max_fetch_bytes(&self, context: &Context) -> i32 {
         if !self.fetch.is_enabled() {

@@ -45,8 +45,8 @@ pub struct RuntimeConfig {
     /// Bytes read at a time while a partition is loaded (`offsets.load.buffer.size`,
     /// `transaction.state.log.load.buffer.size`).
     pub load_buffer: usize,
-    /// The time that a reply waits for the commit of its records, at most, in milliseconds
-    /// (`offsets.commit.timeout.ms` for groups).
+    /// Maximum time in milliseconds that a reply waits for its records to be committed (`offsets.commit.timeout.ms` for
+    /// groups).
     pub commit_timeout_ms: i64,
 }
 
@@ -55,7 +55,7 @@ pub struct Runtime<M: CoordinatorShard> {
     /// Returns the state machine for a partition, given the largest batch in bytes that it may write.
     make: Box<dyn Fn(usize) -> M + Send + Sync>,
     config: RuntimeConfig,
-    /// One permit for each processor, since loading needs a buffer and a processor: more at a time would be no faster.
+    /// Limits concurrent loads to one per CPU: each needs a buffer and a CPU, so more would be no faster.
     loads: Semaphore,
     /// The services for commands.
     services: Arc<M::Services>,
@@ -87,7 +87,7 @@ impl<M: CoordinatorShard> Coordinators<M> {
 
     /// Starts coordinators for partitions that this broker leads according to `image`, and stops those of other
     /// partitions. `first` returns the events that a coordinator gets after it has loaded and before any request; it is
-    /// called at that moment, to return the current state.
+    /// called only when loading ends, so that the events are up to date.
     pub fn on_metadata(&self, node: &Node, image: &Image, first: impl Fn() -> Vec<M::Event> + Clone + Send + 'static) {
         let mut led = BTreeMap::new();
         let topic = image.topic(M::TOPIC);
@@ -128,7 +128,7 @@ impl<M: CoordinatorShard> Coordinators<M> {
         coordinator.cloned().ok_or(ErrorCode::NotCoordinator)
     }
 
-    /// Returns the partition that a group or a transactional id belongs to, also if its coordinator is another broker.
+    /// Returns the partition that a group or a transactional id belongs to, even if its coordinator is another broker.
     ///
     /// # Errors
     /// COORDINATOR_NOT_AVAILABLE if the topic does not exist.
@@ -177,7 +177,7 @@ async fn run<M: CoordinatorShard>(
             let _ = host::task::timeout(LOAD_RETRY, coordinator.until_resigned()).await;
         }
     }
-    // Freeing the memory of a million offsets takes long.
+    // Close on a blocking thread: freeing a million offsets is slow.
     let closed = host::task::blocking(move || {
         coordinator.close();
         drop(coordinator);

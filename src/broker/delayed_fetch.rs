@@ -47,14 +47,15 @@ impl FetchIsolation {
 /// A parked fetch.
 ///
 /// For each read of its partitions call [`DelayedFetch::begin`], [`DelayedFetch::record_read`] for each partition, and
-/// [`DelayedFetch::set_missing`] if the response is not complete. [`DelayedFetch::wait_for`] calls this read whenever
+/// [`DelayedFetch::set_missing`] if the response is not complete. [`DelayedFetch::wait_for`] repeats the read whenever
 /// there may be enough bytes.
 #[derive(Debug)]
 pub struct DelayedFetch {
     isolation: FetchIsolation,
-    /// Number of missing bytes. While it is less than a batch, as during each read, any new records wake the fetch.
+    /// Bytes still needed to reach `min_bytes`. While this is less than a batch, as it is during a read, any new
+    /// records wake the fetch.
     missing: AtomicI64,
-    /// In the order of the fetch.
+    /// Per-partition state, in request order.
     partitions: Box<[DelayedPartition]>,
     woken: Notify,
 }
@@ -103,7 +104,7 @@ impl DelayedFetch {
         }
     }
 
-    /// Ends the read: the fetch is woken when its partitions have got `bytes` more bytes.
+    /// Ends the read: the fetch is woken when its partitions have received `bytes` more bytes.
     pub fn set_missing(&self, bytes: usize) {
         self.missing.store(i64::try_from(bytes).unwrap_or(i64::MAX), Ordering::Release);
     }
@@ -152,14 +153,14 @@ impl DelayedFetch {
 /// The fetches that are parked on one partition.
 #[derive(Default)]
 pub struct DelayedFetches {
-    /// With the index of this partition in the fetch.
+    /// Each parked fetch, with the index of this partition in that fetch.
     parked: Mutex<Vec<(Weak<DelayedFetch>, u32)>>,
     /// True while `parked` has entries; changed under its lock.
     has_parked: AtomicBool,
 }
 
 impl DelayedFetches {
-    /// Parks a fetch until it is dropped; this partition has the index `at` in it. Read the partition afterwards.
+    /// Parks a fetch until it is dropped; `at` is this partition's index in the fetch. Read the partition afterwards.
     pub fn park(&self, fetch: &Arc<DelayedFetch>, at: usize) {
         let mut parked = self.parked.lock();
         // Completed fetches are removed when the list would otherwise grow.
@@ -175,7 +176,7 @@ impl DelayedFetches {
     /// Adds new records of the log to the parked fetches. Every append calls this, so it costs next to nothing without
     /// parked fetches.
     pub fn on_new_records(&self, log: &Log) {
-        // Most fetches have counted up to the same offset.
+        // Cache the last measured range: most fetches have counted up to the same offset.
         let mut last = None;
         let mut between = |from: Offset, to: Offset| match last {
             Some((range, records)) if range == (from, to) => records,
@@ -194,7 +195,7 @@ impl DelayedFetches {
         self.each(|fetch, at| fetch.on_new_records(at, log, &mut between));
     }
 
-    /// Wakes all fetches, after other changes than new records.
+    /// Wakes all fetches. Used for changes other than new records.
     pub fn wake(&self) {
         self.each(|fetch, _| fetch.woken.notify_one());
     }

@@ -18,7 +18,7 @@ pub struct DelayedProduce<P> {
 }
 
 impl<P> DelayedProduce<P> {
-    /// Returns the rest of an append to `partition` whose outcome is not known yet.
+    /// Creates the pending state for an append to `partition` that is not acknowledged yet.
     pub fn new(at: P, partition: Arc<Partition>, append: &LeaderAppend) -> Self {
         let end_offset = append.appended.last_offset.plus(1);
         Self { at, partition, end_offset, leader_term: append.leader_term }

@@ -148,7 +148,7 @@ pub async fn quorum(
     };
     let timeout = Duration::from_millis(settings.election.request_timeout_ms.max(1));
     let transport = Arc::new(VoterTransport::new(config.node_id, addresses, timeout));
-    // The broker polls the newest image instead: see `publisher`.
+    // No callback for new images: the broker polls the newest one (see `publisher`).
     Ok(Quorum::start(settings, logs.lock_of(&dir), controller, transport, |_| {}).await?.0)
 }
 
@@ -214,13 +214,12 @@ fn paths(config: &NodeConfig) -> anyhow::Result<Vec<PathBuf>> {
     config.log_dirs.iter().map(|dir| absolute(dir)).collect()
 }
 
-/// Returns the log directories that get no new partitions. Paths that cannot be resolved are none of this node's
-/// directories.
+/// Returns the cordoned log directories, which get no new partitions. Paths that cannot be resolved are ignored.
 pub fn cordoned(config: &NodeConfig) -> Vec<PathBuf> {
     config.cordoned_log_dirs.iter().filter_map(|dir| absolute(dir).ok()).collect()
 }
 
-/// Returns the absolute path, which tools show and which is used everywhere.
+/// Returns the absolute path of a directory: the form used internally and shown by tools.
 fn absolute(dir: &str) -> anyhow::Result<PathBuf> {
     host::fs::absolute(Path::new(dir)).with_context(|| format!("log directory {dir:?}"))
 }

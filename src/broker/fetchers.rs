@@ -75,7 +75,7 @@ impl Fetchers {
                 changed.insert(*leader);
             }
         }
-        // Each leader is interrupted once, not for every partition.
+        // Interrupt each leader's pending fetch once, not once per partition.
         for (_, fetcher) in by_leader.iter().filter(|(leader, _)| changed.contains(leader)) {
             fetcher.leader.changed.notify_one();
         }
@@ -106,7 +106,7 @@ impl Fetchers {
 }
 
 impl LeaderFetcher {
-    /// Fetches the partition in this epoch. Returns false if that is the case already.
+    /// Adds the partition in this epoch. Returns false if it is already being fetched in this epoch.
     fn add(&self, node: &Node, partition: &Partition, epoch: LeaderEpoch) -> bool {
         let key = (partition.topic_id, partition.id.partition);
         let mut fetcher = self.fetcher.lock();
@@ -159,7 +159,8 @@ impl LeaderFetcher {
     fn failed(&self, node: &Node, partition: &Partition, epoch: LeaderEpoch, error: &FollowerError) {
         let key = (partition.topic_id, partition.id.partition);
         match error {
-            // The partition follows in another epoch already, or the metadata names the new leader soon.
+            // Stop fetching in the stale epoch. The publisher adds the partition for its new leader, if it has not done
+            // so already.
             FollowerError::StaleEpoch => {
                 self.fetcher.lock().remove_in_epoch(key, epoch);
             }

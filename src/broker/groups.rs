@@ -140,8 +140,8 @@ impl Node {
         Ok(self.groups.shards.of(group)?.partition().clone())
     }
 
-    /// Adds the history of a group to the tagged fields of its description, if this broker coordinates it. `rights` are
-    /// those of the client, which sees no names of topics that it may not describe.
+    /// Adds the history of a group to the tagged fields of its description, if this broker coordinates it. Names of
+    /// topics that the client's `rights` do not allow it to describe are hidden.
     pub async fn add_history(&self, group: &str, rights: &Authorization, fields: &mut TaggedFields) {
         let response = group_result(self.send_to_group(group, Request::GroupHistory(group.to_owned()))).await;
         if let Ok(Response::GroupHistory(mut events)) = response {
@@ -166,8 +166,8 @@ fn deleted_topics(before: &Image, image: &Image, delta: &Delta) -> Vec<(TopicNam
     ids.filter_map(|id| before.topic_by_id(*id)).map(|topic| (topic.name.clone(), topic.id)).collect()
 }
 
-/// Returns the name of an assignor in `group.consumer.assignors`, which may be a Java class name. Unknown ones have
-/// been rejected with the configuration.
+/// Returns the name of an assignor in `group.consumer.assignors`, which may be a Java class name. Unknown assignors
+/// were rejected when the configuration was validated.
 fn assignor(configured: &str) -> Option<String> {
     Assignor::configured(configured).map(|assignor| assignor.name().to_owned())
 }

@@ -11,7 +11,7 @@ use tracing::warn;
 use crate::listeners;
 use crate::node::Node;
 
-/// Interval between runs; each task has its own interval on top.
+/// Interval between checks for due tasks; each task also has its own interval.
 const TICK: Duration = Duration::from_millis(500);
 
 /// The periodic tasks of a node.
@@ -22,7 +22,7 @@ impl Housekeeping {
     pub fn start(node: &Arc<Node>, limits: SharedLimits) -> Self {
         let (node, flushed, tasks) = (node.clone(), node.clone(), node.tasks.clone());
         let task = Worker::essential(&tasks, "housekeeping", |stop| async move {
-            // Concurrent, so that logs do not wait for a controller that does not respond.
+            // Runs concurrently, so that an unresponsive controller does not delay log maintenance.
             let assigning = async {
                 loop {
                     host::task::sleep(TICK).await;
@@ -30,7 +30,8 @@ impl Housekeeping {
                 }
             };
             let ticking = async {
-                // Not yet: the quotas for client addresses are in the metadata.
+                // `None` makes the first tick apply the limits: the initial ones lack the per-IP quotas from the
+                // metadata.
                 let mut applied = None;
                 let mut offline = node.logs.offline_dirs();
                 let (mut offsets_expired, mut ids_expired) = (host::clock::monotonic(), host::clock::monotonic());

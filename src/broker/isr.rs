@@ -93,8 +93,7 @@ struct AlterPartitionSender<'a, C> {
 }
 
 impl<C: ControllerChannel<AlterPartitionRequest>> AlterPartitionSender<'_, C> {
-    /// Sends changes in one request. Those that are to be retried, and those that follow from the response, are added to
-    /// the unsent ones.
+    /// Sends changes in one request. Queues those that need a retry, and any follow-up changes, for the next request.
     async fn send(&self, pending: Vec<UnsentIsrChange>) {
         let response = match self.controller.call(self.request(&pending)).await {
             Ok(response) if response.error_code == 0 => response,

@@ -159,7 +159,7 @@ impl Running {
         host::limits::raise_open_files();
         listeners::resolve_host_name(&config).await?;
         let config = Arc::new(config);
-        // Dynamic configurations replace it.
+        // The current configuration, swapped at each dynamic change.
         let shared_config: SharedConfig = Arc::new(ArcSwap::new(config.clone()));
         let limits: SharedLimits = listeners::limits(&config, &metadata::Image::default()).await.shared();
         let bound = listeners::bind(&shared_config, limits.clone()).await?;
@@ -193,7 +193,7 @@ impl Running {
         let controller = match &metadata {
             Metadata::Observer(_) => None,
             Metadata::Voter(quorum) => {
-                // Serves before anything below waits for a decision that needs a majority of the voters.
+                // Start serving now: the steps below wait for decisions that need a majority of the voters.
                 let server = bound_controller.serve(Arc::new(ControllerService(local.clone())));
                 let liveness_monitor = BrokerLivenessMonitor::start(quorum.clone(), config.node_id, &tasks);
                 let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
@@ -259,16 +259,16 @@ impl Running {
         })
     }
 
-    /// Serves a console beside the metrics. It gets the requests for all other pages.
+    /// Serves a console on the metrics listener, at all paths other than the metrics and health checks.
     pub fn serve_console(&self, console: Arc<dyn web::Pages>) {
-        // Only the first one is served.
+        // Calls after the first are ignored.
         let _ = self.console.set(console);
     }
 
     /// Returns how users of the console log in to this broker.
     ///
     /// # Errors
-    /// The node is no broker, or none of its listeners accepts users with a password.
+    /// The node is not a broker, or none of its listeners accepts users with a password.
     pub fn user_listener(&self) -> Result<UserListener, String> {
         let node = &self.broker.as_ref().ok_or("the node has no broker role")?.node;
         UserListener::new(node.shared_config(), |listener| node.address_of(node.id(), listener))
@@ -318,7 +318,7 @@ impl Running {
                 Metadata::Observer(observer) => observer.failed().await,
             }
         };
-        // A failed disk or a panic also ends the quorum: the cause comes first.
+        // Biased to report the root cause: a failed disk or a panic also stops the quorum.
         tokio::select! {
             biased;
             reason = directories::failed(&self.config, &self.logs) => reason,
@@ -409,7 +409,7 @@ impl RunningBroker {
         self.cleaner.stop().await;
         self.isr_manager.stop().await;
         self.housekeeping.stop().await;
-        // Without the publisher no new fetcher, coordinator or log starts.
+        // Stop the publisher first, so that no new fetcher, coordinator or log starts.
         self.publisher.stop().await;
         self.node.fetchers.stop().await;
         self.node.alter_log_dirs.stop().await;

@@ -30,7 +30,7 @@ use crate::text::{text, text_or_null};
 
 /// Interval between heartbeats while the broker waits to be unfenced or to shut down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// Time without a response after which a stopping broker gives the controller up, and a starting one logs a warning.
+/// Time without a response after which a stopping broker gives up on the controller, and a starting one logs a warning.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
 /// Time limit of a controlled shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -70,7 +70,7 @@ impl Default for BrokerLifecycle {
 }
 
 impl BrokerLifecycle {
-    /// Sends the next heartbeat now: it has something new to report.
+    /// Triggers a heartbeat now, to report a change.
     pub fn wake(&self) {
         self.due.notify_one();
     }
@@ -123,7 +123,7 @@ impl BrokerLifecycle {
         let request = BrokerHeartbeatRequest {
             want_fence: !ready,
             want_shut_down: self.stopping.load(Ordering::Acquire),
-            // The configuration is applied by the time the broker is ready.
+            // Report cordoned directories only once the broker is ready, when its configuration has been applied.
             cordoned_log_dirs: report.cordoned_log_dirs.filter(|_| ready),
             ..report
         };
@@ -173,8 +173,8 @@ impl HeartbeatSender {
                         RETRY_INTERVAL
                     }
                 };
-                // A new active controller does not know any broker's metadata offset, and a controlled shutdown waits
-                // for the offsets of all brokers.
+                // Send a heartbeat as soon as the active controller changes: the new one knows no broker's metadata
+                // offset, and controlled shutdowns wait for the offsets of all brokers.
                 let woken = async {
                     tokio::select! {
                         biased;
@@ -278,7 +278,7 @@ impl Node {
     /// Returns the part of a heartbeat that does not depend on the requested state.
     fn heartbeat_report(&self) -> BrokerHeartbeatRequest {
         let published = self.published();
-        // Only controllers of this metadata.version know the field.
+        // Controllers know the cordoned directories field only if `metadata.version` supports it.
         let can_cordon = published.image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
         BrokerHeartbeatRequest {
             broker_id: self.id(),

@@ -104,8 +104,7 @@ pub async fn limits(config: &NodeConfig, image: &Image) -> Limits {
     }
 }
 
-/// Returns a limit for each listener. Without a value of its own, a listener has that of the broker
-/// (`ListenerConnectionQuota`).
+/// Returns a limit for each listener. The broker-wide value is the default (`ListenerConnectionQuota`).
 fn by_listener(config: &NodeConfig, key: &str) -> BTreeMap<String, u32> {
     let listeners = config.listeners.broker().chain(config.listeners.controller());
     let limits = listeners.filter_map(|listener| {
@@ -115,7 +114,7 @@ fn by_listener(config: &NodeConfig, key: &str) -> BTreeMap<String, u32> {
     limits.filter(|(_, limit)| *limit < u32::MAX).collect()
 }
 
-/// Returns a limit, of which Kafka's default is unlimited.
+/// Converts a configured limit. Kafka's default, `i32::MAX`, means unlimited.
 fn to_rate(limit: i32) -> u32 {
     if limit == i32::MAX { u32::MAX } else { limit.max(0) as u32 }
 }
@@ -142,8 +141,8 @@ async fn ip_quotas(image: &Image) -> quotas::Limits {
     limits
 }
 
-/// Resolves this machine's canonical host name if a listener is advertised by it. The resolver may be slow, so this
-/// runs before anything with a deadline.
+/// Resolves this machine's canonical host name if a listener is advertised under that name. The resolver may be slow,
+/// so this runs before anything with a deadline.
 pub async fn resolve_host_name(config: &NodeConfig) -> anyhow::Result<()> {
     let listeners = &config.listeners;
     let mut advertised = listeners.advertised.iter().chain(&listeners.advertised_controller);
@@ -200,7 +199,7 @@ fn advertised_host(listener: &Listener) -> anyhow::Result<String> {
     }
 }
 
-/// The bound port where the configuration has port 0.
+/// Returns the configured port, or the bound port if the configured one is 0.
 fn advertised_port(listener: &Listener, ports: &BTreeMap<&str, u16>) -> u16 {
     match listener.port {
         0 => ports.get(listener.name.as_str()).copied().unwrap_or(0),

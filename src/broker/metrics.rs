@@ -1,8 +1,8 @@
 //! The metrics and health checks of a node, served over HTTP to Prometheus and to orchestrators.
 //!
-//! Request handlers count into [`BrokerMetrics`]. All other values are read from the state of the node when a page is
-//! requested, so they cost nothing meanwhile. Each metric of a partition is reported by its leader, each one of a group
-//! by its coordinator: sums over all brokers are right.
+//! Request handlers update the counters in [`BrokerMetrics`]. All other values are read from the node's state at scrape
+//! time, so they cost nothing between scrapes. Partition metrics are reported by the leader and group metrics by the
+//! coordinator, so sums over all brokers count nothing twice.
 
 mod groups;
 mod metadata;
@@ -41,7 +41,7 @@ use groups::Groups;
 use metadata::UncleanElections;
 use rates::Rates;
 
-/// The interval that quantiles of request times are about, at least, in milliseconds.
+/// Minimum window of the request time quantiles, in milliseconds.
 const QUANTILES_INTERVAL_MS: u64 = 60_000;
 
 /// The counters of request handlers and replication.
@@ -66,9 +66,9 @@ impl BrokerMetrics {
         self.are_served.load(Relaxed)
     }
 
-    /// Returns where the times of a request are recorded.
+    /// Returns the histograms that record the times of this request.
     pub fn times_of(&self, context: &Context) -> Option<Arc<RequestTimes>> {
-        // Followers name themselves so, in Apache Kafka too.
+        // Replica fetchers use the client id `broker-<id>-fetcher-<n>`, as in Apache Kafka.
         let is_follower = || context.client_id().starts_with("broker-") && context.client_id().contains("-fetcher-");
         let slot = match context.key() {
             ApiKey::Fetch if is_follower() => requests::FETCH_FOLLOWER,
@@ -102,15 +102,15 @@ struct NodePages {
     console: Console,
     rates: Rates,
     unclean_elections: Option<UncleanElections>,
-    /// The start of the interval that the quantiles of request times are about.
+    /// The start of the current window of the request time quantiles.
     quantiles_since: Mutex<Instant>,
     /// Connections to the leaders of other partitions.
     pool: Option<Pool>,
-    /// Held while the metrics are collected: one request at a time pays for them.
+    /// Held while the metrics are collected, so that only one scrape runs at a time.
     collecting: tokio::sync::Mutex<()>,
 }
 
-/// Returns whose names the metrics have.
+/// Returns the metric naming scheme (`ottla.metrics.naming`).
 ///
 /// # Errors
 /// `ottla.metrics.naming` has an unknown value.
@@ -146,13 +146,13 @@ impl web::Pages for NodePages {
                     let content_type = "text/plain; version=0.0.4; charset=utf-8";
                     Some(web::Page { status: StatusCode::OK, content_type, body: self.collect().await.into() })
                 }
-                // A node that cannot continue exits.
+                // Always healthy: after a fatal error the process exits.
                 "/healthy" => Some(web::Page::text(StatusCode::OK, "healthy")),
                 "/ready" => Some(match self.sources.missing() {
                     None => web::Page::text(StatusCode::OK, "ready"),
                     Some(missing) => web::Page::text(StatusCode::SERVICE_UNAVAILABLE, missing),
                 }),
-                // The console connects from this host: ACLs for the hosts of its users would not apply.
+                // Disable the console: it connects from this host, so its users would bypass host-based ACLs.
                 _ if self.sources.has_acls_with_hosts() => {
                     let message = "there is no console while ACLs are for certain hosts";
                     Some(web::Page::text(StatusCode::FORBIDDEN, message))
@@ -198,7 +198,7 @@ impl NodePages {
         let (Some((node, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
         requests::write(&mut page, node, connections, self.starts_interval());
         let groups = Groups::collect(node, pool).await;
-        // Thousands of partitions take milliseconds.
+        // Runs on a blocking thread: thousands of partitions take milliseconds to format.
         let node = node.clone();
         let written = host::task::blocking(move || {
             replicas::write(&mut page, &node);
@@ -209,7 +209,7 @@ impl NodePages {
         written.await.unwrap_or_default()
     }
 
-    /// Returns true once a minute: quantiles are about the last one or two minutes.
+    /// Returns true if a new window starts, at most once a minute. Quantiles cover the last one to two minutes.
     fn starts_interval(&self) -> bool {
         let mut since = self.quantiles_since.lock();
         let is_over = since.elapsed_ms() >= QUANTILES_INTERVAL_MS;
@@ -225,7 +225,7 @@ impl Sources {
         self.images.borrow().image.acls.iter().any(|(acl, _)| acl.host != model::acl::WILDCARD)
     }
 
-    /// Returns why a rolling restart must not continue with another node yet; `None` if it may.
+    /// Returns the reason why this node is not ready, so that a rolling restart must wait; `None` if it is ready.
     fn missing(&self) -> Option<&'static str> {
         if self.status.borrow().leader.is_none() {
             return Some("there is no active controller");

@@ -93,7 +93,7 @@ pub struct Node {
     admission: Admission,
     /// The delegation tokens.
     pub tokens: DelegationTokens,
-    /// The keys that sign the tokens of OAUTHBEARER.
+    /// The keys that sign OAUTHBEARER tokens.
     pub json_web_keys: JsonWebKeys,
     /// `None` if all clients may do everything.
     authorizer: Option<Arc<Authorizer>>,
@@ -157,7 +157,7 @@ impl Node {
             throttles: Throttles::new(&config),
             tokens: DelegationTokens::new(&config),
             json_web_keys: JsonWebKeys::default(),
-            // The configuration was valid at the start; nobody has rights otherwise.
+            // Validated at startup. Should it fail anyway, fall back to an authorizer that grants nothing by default.
             authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
             quotas: QuotaManagers::new(&config, &published.image),
             groups,
@@ -222,7 +222,7 @@ impl Node {
         Pool::new(format!("broker-{}-{name}", self.id()), self.channel.clone())
     }
 
-    /// Returns the configuration with its later changes.
+    /// Returns the shared configuration, which reflects later dynamic changes.
     pub fn shared_config(&self) -> &SharedConfig {
         &self.config
     }
@@ -353,8 +353,8 @@ impl Node {
         Some((endpoint.host.clone(), endpoint.port))
     }
 
-    /// Returns the backoff for fetches from a leader after an error (`replica.fetch.backoff.ms`). Its times are those
-    /// of [`host::clock::uptime`].
+    /// Returns the backoff for fetches from a leader after an error (`replica.fetch.backoff.ms`). Its times are
+    /// measured by [`host::clock::uptime`].
     pub fn backoff(&self) -> Backoff {
         let max_ms = self.config().replication.fetch_backoff_ms.into();
         Backoff { now: host::clock::uptime(), max_ms }

@@ -160,8 +160,8 @@ impl Partition {
             }
         };
         self.leader_epoch.store(epoch.0, Ordering::Release);
-        // Before the role is unlocked: the log may be replaced afterwards, and the new one needs the high watermark
-        // too.
+        // Apply the effects before unlocking the role: afterwards a move may replace the log, and the new log would
+        // miss the high watermark.
         self.apply_effects(&self.log(), &effects);
         drop(role);
         // Deletions no longer wait for brokers that have just been removed from the replicas.
@@ -268,7 +268,7 @@ impl Partition {
         LeaderEpoch(self.leader_epoch.load(Ordering::Acquire))
     }
 
-    /// Sets `min.insync.replicas` for the next role of this broker.
+    /// Stores `min.insync.replicas` for the next leadership change, without applying it to the current leader state.
     pub fn set_min_isr(&self, min_insync_replicas: i32) {
         self.min_insync_replicas.store(min_insync_replicas, Ordering::Relaxed);
     }

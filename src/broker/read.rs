@@ -82,7 +82,7 @@ impl FetchParams {
 pub struct FetchResult {
     pub partitions: Vec<fetch::Partition<FileSlice>>,
     bytes: usize,
-    /// Number of bytes that count for the throttle of the leader.
+    /// Number of bytes that count towards the leader replication throttle.
     throttled: usize,
     /// True if the response must not wait, because of an error for example.
     urgent: bool,
@@ -100,7 +100,7 @@ impl FetchResult {
         self.bytes + with_records * PARTITION_BYTES
     }
 
-    /// Returns the number of bytes that count for `leader.replication.throttled.rate`.
+    /// Returns the number of bytes that count towards `leader.replication.throttled.rate`.
     pub fn throttled(&self) -> usize {
         self.throttled
     }
@@ -214,7 +214,7 @@ struct ReadContext<'a> {
     delayed: Option<(&'a DelayedFetch, usize)>,
 }
 
-/// Returns true for errors that only a fault of this broker explains. The others are not counted as failed requests.
+/// Returns true for errors that indicate a fault in this broker. The others are not counted as failed requests.
 fn is_unexpected(error: &ErrorCode) -> bool {
     use ErrorCode as E;
     let expected = [
@@ -275,7 +275,7 @@ fn read_partition(
     let failed = |error: ReadError| node.read_failed(&partition.id, &error);
     let slice = log.read(requested.fetch_offset, max, end, is_first).map_err(failed)?;
     if let Some((delayed, at)) = delayed {
-        // Records that were left out of this read will not fit later either.
+        // If this read hit a limit, later appends cannot add to the response: the partition has no room left.
         let is_all = slice.next_offset >= end;
         let room = if is_all { (requested.max_bytes.max(0) as usize).saturating_sub(slice.len as usize) } else { 0 };
         delayed.record_read(at, slice.next_offset, slice.len > 0, room);

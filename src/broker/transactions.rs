@@ -19,8 +19,8 @@ use self::shard::Services;
 use crate::coordinators::{Coordinators, PendingReply, Runtime, RuntimeConfig};
 use crate::node::Node;
 
-/// The time that a reply waits for the commit of its records, at most, in milliseconds: half of the clients' default
-/// request timeout. Kafka waits for the timeout of the transaction, when the client has given up.
+/// Maximum time in milliseconds that a reply waits for its records to be committed: half the clients' default request
+/// timeout. Kafka waits for the transaction timeout, by which time the client has given up.
 const COMMIT_TIMEOUT_MS: i64 = 15_000;
 
 /// The transaction coordinators of this broker.

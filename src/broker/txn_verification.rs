@@ -58,8 +58,8 @@ impl Node {
                 Ok(errors) => errors.get(&unverified.0.id).copied(),
             };
             match error {
-                // The marker of the previous transaction may have been appended after the start, and have invalidated
-                // the guard. It cannot be that of this transaction, which has a newer epoch.
+                // Get a new verification guard: the previous transaction's marker may have invalidated the first one
+                // meanwhile. The marker cannot belong to this transaction, which has a newer epoch.
                 None if adds_partitions => *result = start(unverified),
                 None => {}
                 Some(ErrorCode::ProducerFenced) => *result = Err(ErrorCode::InvalidProducerEpoch),

@@ -19,7 +19,7 @@ pub struct Args {
     /// Serves metrics and health checks over HTTP on this address, or on 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "9404")]
     pub metrics: Option<String>,
-    /// Serves the console there too: a website that shows the cluster.
+    /// Serves the web console, on the same address as the metrics.
     #[arg(long)]
     pub console: bool,
     /// The format of log lines on stderr. RUST_LOG sets the log level.
@@ -68,7 +68,7 @@ pub struct Serve {
     /// Serves metrics and health checks over HTTP on this address, or on 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "9404")]
     pub metrics: Option<String>,
-    /// Serves the console there too: a website that shows the cluster.
+    /// Serves the web console, on the same address as the metrics.
     #[arg(long)]
     pub console: bool,
 }
@@ -102,7 +102,7 @@ pub struct Format {
 /// CLUSTER_ID.
 #[derive(Debug, clap::Args)]
 pub struct Container {
-    /// A `server.properties` below the variables, if the file exists.
+    /// A base `server.properties`, read if it exists. The environment variables override it.
     #[arg(long, value_name = "FILE", default_value = "/mnt/shared/config/server.properties")]
     pub mounted: PathBuf,
     /// Prints the settings as a `server.properties`, and does not run the node.
@@ -116,7 +116,7 @@ pub struct Bootstrap {
     /// Addresses of brokers, of which the first reachable one is used.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', required = true)]
     pub bootstrap_server: Vec<String>,
-    /// A properties file of Kafka's clients, with `security.protocol`, `sasl.*` and `ssl.*`.
+    /// A Kafka client properties file, with `security.protocol`, `sasl.*` and `ssl.*`.
     #[arg(long, value_name = "FILE")]
     pub command_config: Option<PathBuf>,
 }
@@ -142,10 +142,10 @@ pub struct Topics {
     /// The topic.
     #[arg(long)]
     pub topic: Option<String>,
-    /// The number of partitions of a new topic; the broker's default without it.
+    /// The number of partitions of a new topic; defaults to the broker's setting.
     #[arg(long, default_value_t = -1, hide_default_value = true)]
     pub partitions: i32,
-    /// The replication factor of a new topic; the broker's default without it.
+    /// The replication factor of a new topic; defaults to the broker's setting.
     #[arg(long, default_value_t = -1, hide_default_value = true)]
     pub replication_factor: i16,
     /// A configuration of a new topic; may be repeated.

@@ -9,14 +9,14 @@ use quorum::FormatError;
 use crate::args::Container;
 use crate::{Failure, serve};
 
-/// The cluster id of `apache/kafka` without CLUSTER_ID.
+/// The cluster id that `apache/kafka` uses if CLUSTER_ID is not set.
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// The log directories of `apache/kafka` and `cp-kafka` without KAFKA_LOG_DIRS. The first one exists only if a volume is
 /// mounted there.
 const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
 
-/// Formats the log directories, unless they are, and runs the node.
+/// Formats any unformatted log directories, and runs the node.
 pub fn container(args: &Container) -> Result<(), Failure> {
     let mounted = match host::fs::exists(&args.mounted) {
         true => host::fs::read(&args.mounted).with_context(|| format!("{} cannot be read", args.mounted.display()))?,

@@ -27,7 +27,7 @@ fn add(settings: &mut Settings, text: &str) -> Result<(), jaas::JaasError> {
     let listeners = settings.get("listeners").cloned().unwrap_or_default();
     for listener in listeners.split(',').filter_map(|listener| listener.trim().split_once("://")) {
         let listener = listener.0.to_lowercase();
-        // The section of the listener, or else that of all listeners.
+        // Use the listener's own section, or fall back to `KafkaServer`.
         let own = sections.get(&format!("{listener}.KafkaServer"));
         let modules: &[LoginModule] = own.or_else(|| sections.get("KafkaServer")).map_or(&[], Vec::as_slice);
         for mechanism in Mechanism::ALL {

@@ -1,4 +1,4 @@
-//! Kafka's own command-line tools with their own options, as far as containers need them.
+//! Replacements for Kafka's command-line tools, with the subset of their options that container setups use.
 
 mod api_versions;
 mod topics;
@@ -33,7 +33,7 @@ fn run(command: impl Future<Output = Result<String>>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Prints the output of a command. A reader that closes the pipe early, such as `grep -q`, is no failure.
+/// Prints the output of a command. It is not an error if the reader, such as `grep -q`, closes the pipe early.
 fn print(text: &str) {
     use std::io::Write as _;
     let _ = std::io::stdout().write_all(text.as_bytes());

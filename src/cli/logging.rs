@@ -9,8 +9,8 @@ use tracing_subscriber::{Layer, fmt};
 
 use crate::args::LogFormat;
 
-/// The levels without RUST_LOG. openraft logs every message that an unavailable voter does not answer. The `quorum`
-/// crate logs the relevant events itself.
+/// The log levels if RUST_LOG is not set. openraft is turned off because it logs every failed message to an unavailable
+/// voter; the `quorum` crate logs the relevant events itself.
 const LEVELS: &str = "info,openraft=off";
 
 /// Installs the logger. RUST_LOG has a level, or levels by crate such as `info,storage=debug`.

@@ -14,8 +14,8 @@ use clap::{CommandFactory, Parser};
 
 use args::{Args, Command};
 
-/// Returns memory to the system after a second without use (see `.cargo/config.toml`). The C library's allocator may keep
-/// what a burst of large requests took.
+/// jemalloc returns memory to the system after one idle second (see `.cargo/config.toml`). The C library's allocator
+/// may hold on to memory after a burst of large requests.
 #[cfg(unix)]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -40,7 +40,7 @@ impl From<anyhow::Error> for Failure {
 fn main() -> ExitCode {
     tools::complete(Args::command);
     let args = Args::try_parse().unwrap_or_else(|error| {
-        // Programs that ask for JSON get it for every error.
+        // With `--json`, usage errors are printed as JSON too.
         if error.use_stderr() && std::env::args().any(|argument| argument == "--json") {
             tools::print_usage_error(&error.to_string());
             std::process::exit(INVALID_USAGE.into());
@@ -74,7 +74,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns the overrides with those of `--metrics` and `--console`.
+/// Appends the configuration overrides that `--metrics` and `--console` imply.
 fn with_pages(mut overrides: Vec<String>, metrics: Option<String>, console: bool) -> Vec<String> {
     overrides.extend(metrics.map(|address| format!("{}={address}", config::METRICS_LISTENER)));
     overrides.extend(console.then(|| format!("{}=true", config::CONSOLE_ENABLE)));

@@ -14,7 +14,7 @@ use wire::client::{ClientRequest, decode_response, encode_request};
 use crate::token_login::TokenLogin;
 use crate::{RequestSender, ResponseReceiver};
 
-/// The share of a session after which this node authenticates again, as Kafka's clients do at the earliest.
+/// Percentage of the session lifetime after which this node re-authenticates: the lower bound in Kafka's clients.
 const REAUTHENTICATION_PERCENT: u64 = 85;
 
 /// The credentials that this node authenticates with.
@@ -48,8 +48,8 @@ enum Exchange {
 }
 
 impl Login {
-    /// Authenticates to the node `host` on a connection without a request in flight. Returns when to do so again, or
-    /// `None` if the session does not end (KIP-368).
+    /// Authenticates to the node `host` on a connection without a request in flight. Returns when to re-authenticate,
+    /// or `None` if the session never expires (KIP-368).
     ///
     /// # Errors
     /// The connection broke, this node gets no token or ticket, or the other node rejects the login; the message has its
@@ -117,7 +117,7 @@ impl Login {
         }
     }
 
-    /// Returns the name of this node for messages.
+    /// Returns this node's user name, for error messages.
     fn user(&self) -> &str {
         match self {
             Self::Password { user, .. } => user,

@@ -14,11 +14,11 @@ use crate::{Login, RequestSender, ResponseReceiver};
 /// Makes the connections to a listener of other nodes, as its security protocol demands. The default is PLAINTEXT.
 #[derive(Clone, Debug, Default)]
 pub struct ChannelBuilder {
-    /// Encrypts them, for SSL and SASL_SSL.
+    /// Encrypts the connections, for SSL and SASL_SSL.
     pub tls: Option<ClientTls>,
     /// Authenticates this node, for SASL_PLAINTEXT and SASL_SSL.
     pub login: Option<Login>,
-    /// Counts their traffic.
+    /// Counts the traffic on the connections.
     pub metrics: Option<Arc<ChannelMetrics>>,
 }
 

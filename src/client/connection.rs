@@ -18,7 +18,7 @@ pub struct Connection {
     responses: ResponseReceiver,
     /// The host of the other node.
     host: String,
-    /// The login of this node, if its session ends, and when to repeat it.
+    /// The credentials and the time for re-authentication; `None` if the session never expires.
     reauthentication: Option<(Login, Instant)>,
     /// The `client.id` in the request headers.
     client_id: String,
@@ -105,7 +105,7 @@ impl Connection {
         self.is_broken
     }
 
-    /// Returns true if the next request can be sent at once: no response is missing, and the peer has not closed the
+    /// Returns true if the next request can be sent at once: no response is pending, and the peer has not closed the
     /// connection as far as this node knows.
     pub(crate) fn is_idle(&self) -> bool {
         !self.is_broken && self.expected == 0 && self.responses.is_quiet()
@@ -145,7 +145,7 @@ impl Connection {
                     host::task::timeout(limit, authenticated).await.map_err(|_| io::ErrorKind::TimedOut)??
                 }
             };
-            // The session ends later, or not any more.
+            // Schedule the next re-authentication, unless the new session never expires.
             match next {
                 Some(next) => *at = next,
                 None => self.reauthentication = None,

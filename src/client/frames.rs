@@ -50,8 +50,8 @@ pub async fn connect(
     Ok((requests, responses))
 }
 
-/// Does the same as [`connect`]. The last value is when to authenticate again, or to replace the connection; `None` if its
-/// session does not end (KIP-368).
+/// Like [`connect`], but also returns the time to re-authenticate or replace the connection; `None` if the session
+/// never expires (KIP-368).
 ///
 /// # Errors
 /// The same as for [`connect`].

@@ -1,5 +1,4 @@
-//! The token of OAUTHBEARER with which this node authenticates, and its replacement before it expires
-//! (`OAuthBearerRefreshingLogin`).
+//! This node's OAUTHBEARER token, refreshed before it expires (`OAuthBearerRefreshingLogin`).
 
 use std::io;
 
@@ -8,13 +7,13 @@ use security::bearer_login::{BearerToken, RefreshRules, TokenRequest, UnsecuredT
 use tokio::sync::Mutex;
 use tracing::{info, warn};
 
-/// Time in milliseconds until the next attempt to replace a token that is still valid.
+/// Backoff in milliseconds after a failed refresh, while the current token is still valid.
 const RETRY_MS: i64 = 10_000;
 
 /// The source of this node's tokens (`JwtRetriever`).
 #[derive(Clone, Debug, PartialEq)]
 pub enum TokenSource {
-    /// This node, which makes tokens without a signature.
+    /// This node creates unsigned tokens itself.
     Unsecured(UnsecuredTokens),
     /// The path of a file, which another program writes.
     File(String),
@@ -22,18 +21,18 @@ pub enum TokenSource {
     Endpoint(String, TokenRequest),
 }
 
-/// The current token. It is replaced when a connection needs one, so a node starts while the authorization server is
-/// down.
+/// The current token. It is fetched lazily, when a connection needs it, so a node can start while the authorization
+/// server is down.
 #[derive(Debug)]
 pub struct TokenLogin {
     source: TokenSource,
     rules: RefreshRules,
-    /// The token, and when to replace it in milliseconds since 1970. Locked while a new one is fetched.
+    /// The token and its refresh time, in milliseconds since the Unix epoch. Locked during a refresh.
     current: Mutex<Option<(BearerToken, i64)>>,
 }
 
 impl TokenLogin {
-    /// Remembers where to get tokens, and gets none yet.
+    /// Creates the login without fetching a token yet.
     pub fn new(source: TokenSource, rules: RefreshRules) -> Self {
         Self { source, rules, current: Mutex::default() }
     }

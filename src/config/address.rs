@@ -75,7 +75,7 @@ pub fn bootstrap_server(entry: &str) -> Result<HostPort, ConfigError> {
     Ok(HostPort { host, port: port.parse().map_err(|_| failed("port"))? })
 }
 
-/// Parses `ottla.metrics.listener`: `HOST:PORT`, `:PORT` for all addresses, or a port of the loopback address.
+/// Parses `ottla.metrics.listener`: `HOST:PORT`, `:PORT` for all interfaces, or a bare `PORT` for loopback.
 ///
 /// # Errors
 /// [`ConfigError::Rule`] with the expected format.

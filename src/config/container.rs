@@ -18,12 +18,12 @@ const NOT_SETTINGS: &[&str] = &[
     "KAFKA_JMX_HOSTNAME",
 ];
 
-/// Returns the settings that environment variables result in, on top of `mounted`, the text of a `server.properties`.
-/// Without either of them, the settings are those of `apache/kafka`: a single node. `log_dir` is used if only the log
-/// directories are missing.
+/// Returns the settings in `mounted`, the text of a `server.properties`, overridden by environment variables. If
+/// neither sets anything, returns the single-node defaults of the `apache/kafka` image. Otherwise `log_dir` is the
+/// default for `log.dirs`.
 ///
 /// # Errors
-/// A value has an invalid escape, or the node is to use a ZooKeeper on another machine.
+/// A value has an invalid escape, or `zookeeper.connect` points to another machine.
 pub fn container_settings(
     variables: impl IntoIterator<Item = (String, String)>,
     mounted: &str,
@@ -32,7 +32,7 @@ pub fn container_settings(
     let mut settings: Settings = parse_properties(mounted)?.into_iter().collect();
     for (name, value) in variables {
         if let Some(key) = key_of(&name) {
-            // Kafka's image writes a file of these lines, so escapes and line breaks have a meaning.
+            // Parse as a properties file, with escapes and line breaks: Kafka's image writes the variables to one.
             settings.extend(parse_properties(&format!("{key}={value}"))?);
         }
     }
@@ -62,7 +62,7 @@ fn key_of(variable: &str) -> Option<String> {
     Some(name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_"))
 }
 
-/// Returns the listeners behind advertised ones: the same names and ports.
+/// Derives `listeners` from `advertised.listeners`: the same names and ports, bound to all interfaces.
 fn on_all_interfaces(advertised: &str) -> String {
     let listener = |text: &str| match (text.split_once("://"), text.rsplit_once(':')) {
         (Some((name, _)), Some((_, port))) => format!("{name}://0.0.0.0:{port}"),
@@ -71,7 +71,8 @@ fn on_all_interfaces(advertised: &str) -> String {
     advertised.split(',').map(listener).collect::<Vec<_>>().join(",")
 }
 
-/// Replaces a ZooKeeper in the same container, as test libraries start it for older images, by a quorum of one.
+/// Replaces a ZooKeeper in the same container with a single-voter quorum. Test libraries configure such a ZooKeeper for
+/// older images.
 fn replace_zookeeper(settings: &mut Settings) -> Result<(), ConfigError> {
     let address = settings.remove("zookeeper.connect").unwrap_or_default();
     if !["localhost", "127.0.0.1"].contains(&address.split(':').next().unwrap_or_default()) {

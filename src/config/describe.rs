@@ -97,7 +97,7 @@ pub enum Resource<'a> {
 /// documentation that were not requested.
 ///
 /// # Errors
-/// [`ConfigError`] if the overrides are invalid. The controller never accepts such.
+/// [`ConfigError`] if the overrides are invalid. The controller never accepts invalid overrides.
 pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<DescribedConfig>, ConfigError> {
     match resource {
         Resource::Broker => Ok(describe_broker(node)),
@@ -217,8 +217,8 @@ fn default_synonym(key: &Key) -> Option<Synonym> {
 }
 
 /// Returns all settings that can determine the broker key `name`, in order of precedence
-/// (`ConfigHelper.configSynonyms`). Entries before the first one with the name itself are dropped, as in Kafka: they
-/// are overrides for a single listener.
+/// (`ConfigHelper.configSynonyms`). As in Kafka, the list starts at the first entry named exactly `name`; synonyms with
+/// higher precedence are dropped.
 fn synonyms(node: &NodeConfig, name: &str, sensitive: bool) -> Vec<Synonym> {
     let names = broker_synonyms(name, true);
     let layers = &node.layers;
@@ -251,8 +251,8 @@ fn broker_config_type(name: &str) -> Option<ConfigType> {
     direct.or_else(|| broker_synonyms(name, true).iter().find_map(|n| key(Scope::Broker, n)).map(|key| key.kind))
 }
 
-/// Describes one broker config. With `all` it has the synonyms from all sources, else only the dynamic defaults of all
-/// brokers.
+/// Describes one broker config. If `all` is true, lists the synonyms from every source; otherwise only the cluster-wide
+/// dynamic defaults.
 fn broker_entry(node: &NodeConfig, name: &str, value: Option<String>, all: bool) -> DescribedConfig {
     let kind = broker_config_type(name);
     let is_sensitive = kind.is_none_or(|kind| kind == ConfigType::Password);
@@ -277,8 +277,8 @@ fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
     let documented = |name: &str| keys(Scope::Broker).any(|key| key.name == name && !key.internal);
     let mut extra: Vec<(&str, Option<String>)> =
         raw.iter().filter(|(name, _)| !documented(name)).map(|(n, v)| (n.as_str(), Some(v.clone()))).collect();
-    // Kafka merges the settings in a Scala map and copies that into a Java map. Names in one bucket keep the order of
-    // the former.
+    // Kafka merges the settings in a Scala map and copies that into a Java map, so names in the same Java bucket keep
+    // their Scala order.
     order::scala_map(&mut extra, raw.len(), |(name, _)| name);
     order::java_map_copied(&mut extra, raw.len(), |(name, _)| name);
     let mut known: Vec<(&str, Option<String>)> = keys(Scope::Broker)

@@ -2,7 +2,7 @@
 
 use crate::{Scope, keys};
 
-/// Broker keys that are new in Apache Kafka 4.4. They are not misspelled in a file that was written for it.
+/// Broker keys that are new in Apache Kafka 4.4, listed so that they are not reported as misspellings.
 const NEWER: &[&str] = &[
     "errors.deadletterqueue.auto.create.topics.enable",
     "errors.deadletterqueue.topic.name.prefix",

@@ -23,7 +23,7 @@ pub struct Layers {
 }
 
 impl Layers {
-    /// Returns layers with the settings of a file only. `node.id` and the older `broker.id` are set from each other.
+    /// Returns layers with static settings only. `node.id` and the older `broker.id` default to each other.
     pub fn of_file(mut file: Settings) -> Self {
         for (one, other) in [("node.id", "broker.id"), ("broker.id", "node.id")] {
             if let (Some(id), false) = (file.get(one).cloned(), file.contains_key(other)) {
@@ -74,7 +74,7 @@ fn clamp(settings: &mut Settings) {
     }
 }
 
-/// The names that dynamic configs must not have at this level, by reason (`DynamicBrokerConfig.validateConfigs`).
+/// The keys that cannot be set dynamically at this level, grouped by reason (`DynamicBrokerConfig.validateConfigs`).
 /// Values are not checked.
 #[derive(Debug, std::default::Default)]
 pub(crate) struct Misplaced {

@@ -1,12 +1,12 @@
 //! The configuration of brokers, topics, groups and client metrics: Apache Kafka's keys with their types, defaults,
 //! validators and documentation (`KafkaConfig`, `LogConfig`, `GroupConfig`). This crate reads no files and no clock.
 //!
-//! - The keys are declared in `table/`, one file per subject. A default stands only there. [`key()`] finds one key.
+//! - The keys and their defaults are declared only in `table/`, one file per subject. [`key()`] looks up a key.
 //! - To read `server.properties`: [`NodeConfig::settings_of`] parses it, [`resolve_providers`] replaces variables such
 //!   as `${env:NAME}`, and [`NodeConfig::from_settings`] validates the result.
-//! - [`lint()`] finds what should be changed in a file.
+//! - [`lint()`] reports unknown, invalid, deprecated and ineffective settings in a file.
 //! - In a container, [`container_settings`] takes the settings from environment variables instead.
-//! - [`NodeConfig::with_dynamic`] returns the configuration with other dynamic configs.
+//! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
 //! - [`TopicConfig::new`] returns the effective configuration of a topic.
 //! - [`describe()`] has the content of DescribeConfigs responses. The `validate_*` functions accept or reject changes of
 //!   dynamic configs.

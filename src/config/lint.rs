@@ -15,7 +15,7 @@ pub enum FindingKind {
     Unknown,
     /// A future version of Apache Kafka will not have the key.
     Deprecated,
-    /// The node behaves as without the setting.
+    /// The setting is accepted but ignored.
     NoEffect,
 }
 
@@ -30,7 +30,7 @@ pub struct Finding {
     pub message: String,
 }
 
-/// Keys that Apache Kafka 4.0 has removed, or their prefixes, with what to do.
+/// Keys or key prefixes that Apache Kafka 4.0 removed, each with advice for the operator.
 const REMOVED: &[(&str, &str)] = &[
     ("zookeeper.", "removed in Apache Kafka 4.0, with ZooKeeper"),
     ("inter.broker.protocol.version", "removed in Apache Kafka 4.0; see `ottla cluster features`"),
@@ -75,8 +75,7 @@ const NOT_USED: &[(&str, &str)] = &[
 const NO_POOLS: &str = "there are no thread pools to size";
 const NO_JAVA: &str = "Java classes cannot be loaded";
 
-/// Checks a file, given as its settings in their order. Findings are in the same order; what concerns several keys comes
-/// last.
+/// Checks the settings of a file. Findings are in file order, except that those involving several keys come last.
 pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Finding> {
     let mut settings: Settings = pairs.iter().cloned().collect();
     let mut findings = Vec::new();

@@ -43,7 +43,7 @@ impl Listeners {
 
     /// Returns the security protocol of a listener.
     pub fn protocol(&self, name: &str) -> SecurityProtocol {
-        // `Listeners::new` fails for a listener without a protocol.
+        // The fallback is never used for a configured listener: `Listeners::new` rejects one without a protocol.
         self.protocols.get(name).copied().unwrap_or(SecurityProtocol::Plaintext)
     }
 
@@ -144,8 +144,8 @@ fn endpoints(
     Ok(found)
 }
 
-/// Requires distinct ports. Only one IPv4 and one IPv6 address may share a port (KIP-797). Port 0 is exempt, as it is
-/// not yet assigned.
+/// Requires distinct ports, except that an IPv4 and an IPv6 listener may share one (KIP-797). Port 0 is exempt, as it
+/// means any free port.
 fn check_ports(listeners: &[Listener], shown: &str) -> Result<(), String> {
     let ip = |l: &Listener| l.host.as_deref().and_then(|host| host.parse::<IpAddr>().ok());
     for one in listeners.iter().filter(|l| l.port != 0) {

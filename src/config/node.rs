@@ -18,13 +18,13 @@ use crate::{ConfigError, Hint, Scope, Value, address, hint, parse_override, pars
 /// The address on which metrics are served over HTTP.
 pub const METRICS_LISTENER: &str = "ottla.metrics.listener";
 
-/// The value of [`METRICS_LISTENER`] for a console without one.
+/// The default of [`METRICS_LISTENER`] when the console is enabled.
 const DEFAULT_METRICS_PORT: &str = "9404";
 
-/// The name of the software whose dashboards the metrics are for.
+/// The key that selects the metric naming scheme.
 pub const METRICS_NAMING: &str = "ottla.metrics.naming";
 
-/// The key that serves the console on the address of [`METRICS_LISTENER`].
+/// The key that enables the console, which is served on the address of [`METRICS_LISTENER`].
 pub const CONSOLE_ENABLE: &str = "ottla.console.enable";
 
 /// The address of the schema registry that the console uses.
@@ -57,16 +57,16 @@ pub struct NodeConfig {
     /// `controller.quorum.bootstrap.servers`.
     pub bootstrap_servers: Vec<HostPort>,
     /// `ottla.metrics.listener`, a key that Apache Kafka does not have: the address on which metrics are served over
-    /// HTTP. `None` if they are not.
+    /// HTTP. `None` disables the endpoint.
     pub metrics_listener: Option<HostPort>,
-    /// True if the console is served there too.
+    /// True if the metrics listener also serves the console.
     pub console_enable: bool,
     /// `ottla.schema.registry.url`: where the console finds the schemas of Avro values.
     pub schema_registry_url: Option<String>,
-    /// `ottla.metrics.naming`: whose names the metrics have.
+    /// `ottla.metrics.naming`: the metric naming scheme.
     pub metrics_naming: Option<String>,
     /// `max.decompressed.message.bytes`, the size limit of a decompressed record. Apache Kafka 4.3.2 and later have the
-    /// key; it is not in the table, which has the keys of 4.3.1. Here it is for all topics, and set in the file only.
+    /// key; it is not in the table, which has the keys of 4.3.1. In Ottla it is static and applies to all topics.
     pub max_decompressed_message_bytes: i32,
     /// `max.connections.per.ip.overrides`.
     pub max_connections_per_ip_overrides: BTreeMap<String, i32>,
@@ -130,9 +130,8 @@ impl NodeConfig {
         Self::from_layers(Layers::of_file(settings), true)
     }
 
-    /// Returns the configuration of this node with other dynamic configs: `cluster` are the defaults of all brokers,
-    /// `broker` those of this node. Unusable ones (read-only keys, invalid values) are ignored, and their names
-    /// returned.
+    /// Returns a copy of this configuration with new dynamic configs: the cluster-wide defaults in `cluster`, and this
+    /// node's own in `broker`. Read-only keys and invalid values are ignored, and their names are returned.
     ///
     /// # Errors
     /// [`ConfigError`] if the values contradict each other. The caller then keeps the present configuration.
@@ -230,7 +229,7 @@ impl NodeConfig {
         file.map(|name| (name.clone(), hint(name))).collect()
     }
 
-    /// Returns true if a file should not have this key.
+    /// Returns true if the key is neither Kafka's nor Ottla's, and has no listener or plug-in prefix.
     pub(crate) fn is_unknown(name: &str) -> bool {
         const FREE: &[&str] = &[
             "super.users",
@@ -246,7 +245,7 @@ impl NodeConfig {
     }
 }
 
-/// Returns the address for metrics. The console needs one too.
+/// Returns the address of the metrics listener. If it is unset and the console is enabled, uses the default port.
 fn metrics_listener(resolved: &Resolved) -> Result<Option<HostPort>, ConfigError> {
     let default = console_enable(resolved)?.then_some(DEFAULT_METRICS_PORT);
     let value = resolved.raw.get(METRICS_LISTENER).map(String::as_str).or(default);
@@ -260,7 +259,7 @@ fn console_enable(resolved: &Resolved) -> Result<bool, ConfigError> {
 }
 
 fn max_decompressed_message_bytes(resolved: &Resolved) -> Result<i32, ConfigError> {
-    // The largest array of Java.
+    // The default is Java's maximum array size.
     let Some(value) = resolved.raw.get(MAX_DECOMPRESSED_MESSAGE_BYTES) else { return Ok(i32::MAX - 8) };
     let parsed = value.trim().parse().ok().filter(|bytes| *bytes >= 0);
     parsed.ok_or_else(|| ConfigError::Rule(format!("{MAX_DECOMPRESSED_MESSAGE_BYTES}: {value} is no number of bytes")))

@@ -28,8 +28,8 @@ pub(crate) fn java_map_copied<T>(items: &mut [T], total: usize, name: impl Fn(&T
     sort_by_bucket(items, (total * 4 / 3 + 1).next_power_of_two(), name);
 }
 
-/// Sorts items in the order of a `scala.collection.mutable.HashMap`. It doubles one entry earlier, and sorts each
-/// bucket by hash.
+/// Sorts items in the order of a `scala.collection.mutable.HashMap`, which resizes one entry earlier than Java's map
+/// and sorts each bucket by hash.
 pub(crate) fn scala_map<T>(items: &mut [T], total: usize, name: impl Fn(&T) -> &str) {
     let mut buckets = 16;
     while total >= buckets * 3 / 4 {

@@ -87,7 +87,7 @@ fn resolve(
         let Some((variable, after_variable)) = after.split_once('}') else { break };
         resolved.push_str(before);
         match variable.split_once(':') {
-            // Without the name of a provider it is plain text, such as part of a regular expression.
+            // A `${...}` without a provider name is plain text, such as part of a regular expression.
             None => resolved.push_str(&format!("${{{variable}}}")),
             Some((name, of)) => {
                 let provider = providers.get(name).ok_or(format!("{PROVIDERS} has no provider {name:?}"))?;

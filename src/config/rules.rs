@@ -6,7 +6,7 @@ use crate::Value;
 use crate::layers::Resolved;
 use crate::topic::TopicConfig;
 
-/// Checks all rules. The order is Kafka's where it decides which of several errors is reported.
+/// Checks all rules. Follows Kafka's order where that determines which error is reported first.
 pub(crate) fn check(node: &NodeConfig) -> Result<(), ConfigError> {
     let r = &*node.resolved;
     groups(r)?;

@@ -31,7 +31,7 @@ impl TopicConfig {
     /// Returns the configuration of a topic with these overrides on this node.
     ///
     /// # Errors
-    /// [`ConfigError`] if an override is invalid. The controller never accepts such.
+    /// [`ConfigError`] if an override is invalid. The controller never accepts invalid overrides.
     pub fn new(node: &NodeConfig, overrides: &Settings) -> Result<Self, ConfigError> {
         Self::of(&resolve_topic(node, overrides)?)
     }

@@ -41,8 +41,8 @@ fn check_names(scope: Scope, new: &Settings, prefix: &str) -> Result<(), String>
     }
 }
 
-/// Requires the local retention of a topic with remote storage to be at most its total retention. -2 means equal to it,
-/// -1 unlimited.
+/// Requires the local retention of a topic with remote storage to be at most its total retention. A local retention of
+/// -2 means the same as the total; -1 means unlimited.
 fn check_local_retention(key: &str, local: i64, whole_key: &str, whole: i64) -> Result<(), ConfigError> {
     if whole < 0 || local == -2 {
         return Ok(());

@@ -158,7 +158,7 @@ impl std::fmt::Display for Value {
 
 /// A Rust type of a field in a typed configuration.
 pub(crate) trait FromValue: Sized {
-    /// Converts the value; `None` if it has another type.
+    /// Converts the value; `None` on a type mismatch.
     fn from_value(value: Option<&Value>) -> Option<Self>;
 }
 

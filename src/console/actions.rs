@@ -1,4 +1,4 @@
-//! Changes of the cluster. Each is a command of `ottla`: its page first shows what the command would do, and then runs it.
+//! Admin actions. Each is an `ottla` command: its page first shows a dry run, and then runs the command.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, ToolError};
@@ -7,7 +7,7 @@ use web::Request;
 use crate::layout::{self, link};
 use crate::{Failure, required};
 
-/// The pages with changes.
+/// The paths of the action pages.
 const PATHS: [&str; 8] = ["/seek", "/abort", "/terminate", "/move", "/drain", "/configure", "/allow", "/revoke"];
 
 /// Returns true if the page at this path takes forms.
@@ -22,7 +22,7 @@ struct Action {
     section: &'static str,
     /// The page about the thing that changes.
     back: String,
-    /// The fields with which the user chooses, if there are any.
+    /// The input fields of the form, if there are any.
     fields: Option<Markup>,
     /// The command with its arguments; `None` until the user has chosen.
     command: Option<Command>,
@@ -33,7 +33,7 @@ struct Command {
     /// The subject and the command, such as `group seek`.
     name: [&'static str; 2],
     options: Vec<String>,
-    /// The arguments that are no options.
+    /// The positional arguments.
     arguments: Vec<String>,
     /// True if the command runs with `--no-wait`, because the change takes too long for a page.
     in_background: bool,
@@ -44,7 +44,7 @@ impl Command {
         Self { name, options: Vec::new(), arguments: Vec::new(), in_background: false }
     }
 
-    /// Adds an option with the text of a user, which cannot become another option.
+    /// Adds `--name=value` as a single word, so that user input cannot inject another option.
     fn option(mut self, name: &str, value: &str) -> Self {
         self.options.push(format!("--{name}={value}"));
         self
@@ -60,7 +60,7 @@ impl Command {
         self
     }
 
-    /// Lets the command end before the change does.
+    /// Makes the command return without waiting for the change to complete.
     fn in_background(mut self) -> Self {
         self.in_background = true;
         self
@@ -307,7 +307,7 @@ fn revoke(request: &Request) -> Result<Action, Failure> {
     access_change(format!("Remove ACLs of {principal}"), command, resource)
 }
 
-/// Returns the principal, the operation and the resource that an ACL is about.
+/// Returns the principal, operation and resource of the ACL in a request.
 fn access(request: &Request) -> Result<[&str; 3], Failure> {
     Ok([required(request, "principal")?, required(request, "operation")?, required(request, "resource")?])
 }

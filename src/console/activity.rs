@@ -1,4 +1,4 @@
-//! The reasons for which a group rebalanced, and the clients that write to a topic. Only Ottla's brokers know both.
+//! The rebalance history of a group, and the clients that write to a topic. Only Ottla's brokers record these.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, DescribedGroup, DescribedTopic, GroupEvent, TopicProducer};
@@ -31,7 +31,7 @@ fn event_table(events: &[GroupEvent]) -> Markup {
     layout::table(columns, events.iter().rev().map(row))
 }
 
-/// Returns the section of a topic's page with the clients that write to it, the largest first.
+/// Returns the section of a topic's page that lists its producers, the busiest first.
 pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Markup {
     let producers = queries::topic_producers(cluster, topic).await;
     html! {

@@ -1,5 +1,5 @@
-//! Decodes Avro values to JSON, with the schema that a registry has. A library would bring twenty crates into the broker;
-//! this only reads, and shows logical types, such as decimals, by their plain values.
+//! Decodes Avro values to JSON, using a schema from the registry. Hand-written because an Avro library would add twenty
+//! crates to the broker. Logical types, such as decimals, are shown as their underlying type.
 //!
 //! See the [specification](https://avro.apache.org/docs/1.12.0/specification/).
 
@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-/// Values are not nested deeper.
+/// The maximum nesting depth of a value.
 const MAX_DEPTH: usize = 64;
-/// The maximum size of a decoded value, in bytes. A few bytes can stand for many nulls, or for long names of the schema.
+/// The maximum size of a decoded value, in bytes. A few input bytes can expand to many nulls or long field names.
 const MAX_DECODED_BYTES: usize = 4 << 20;
 /// The approximate size of a value without its text, in bytes.
 const VALUE_BYTES: usize = 40;
@@ -18,7 +18,7 @@ const VALUE_BYTES: usize = 40;
 #[derive(Debug)]
 pub struct Schema {
     root: Value,
-    /// Each with the namespace around it.
+    /// The named types, each with its enclosing namespace.
     named: BTreeMap<String, (Value, String)>,
 }
 
@@ -26,7 +26,7 @@ impl Schema {
     /// Reads a schema in JSON.
     ///
     /// # Errors
-    /// The text is no JSON.
+    /// The text is not valid JSON.
     pub fn new(text: &str) -> Result<Self, serde_json::Error> {
         let root = serde_json::from_str(text)?;
         let mut named = BTreeMap::new();
@@ -71,7 +71,7 @@ fn collect_names(schema: &Value, outer: &str, named: &mut BTreeMap<String, (Valu
 struct Reader<'a> {
     schema: &'a Schema,
     bytes: &'a [u8],
-    /// The size that the rest may have, in bytes.
+    /// The remaining budget for decoded output, in bytes.
     left: usize,
 }
 
@@ -186,7 +186,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns bytes as JSON: the characters of the same numbers, as in Avro's own encoding in JSON.
+/// Returns bytes as a JSON string with one code point per byte, as in Avro's JSON encoding.
 fn text(bytes: &[u8]) -> Value {
     Value::String(bytes.iter().map(|byte| char::from(*byte)).collect())
 }

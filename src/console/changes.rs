@@ -43,7 +43,7 @@ pub async fn list(request: &Request, mut cluster: Cluster, changes: Option<&Chan
     Ok(layout::page("Changes", "Replication", &content))
 }
 
-/// Returns the changes without those that only concern other topics, the latest first.
+/// Returns the changes that concern a node or one of `topics`, the latest first.
 pub fn visible(changes: Option<&Changes>, topics: &BTreeSet<&str>) -> Vec<VisibleChange> {
     let all = changes.map(|latest| latest()).unwrap_or_default();
     let visible = all.into_iter().filter_map(|change| {
@@ -83,7 +83,7 @@ pub fn table(changes: &[VisibleChange]) -> Markup {
 fn partitions(shown: &VisibleChange) -> Markup {
     let listed: Vec<_> = shown.partitions.iter().filter_map(|at| shown.change.listed.get(*at)).collect();
     let (first, others) = listed.split_at(listed.len().min(SHOWN));
-    // The number of all partitions would include those of other topics.
+    // Use the total only if no listed partition is hidden: it would count topics that the user may not see.
     let is_complete = shown.partitions.len() == shown.change.listed.len();
     let unlisted = if is_complete { shown.change.partitions - listed.len() } else { 0 };
     html! {
@@ -112,7 +112,7 @@ fn partition(it: &ChangedPartition) -> Markup {
     }
 }
 
-/// Returns a value with the one before it; nothing if it has not changed.
+/// Renders `before → after`, or nothing if the value has not changed.
 fn difference(name: &str, before: Option<String>, after: &str) -> Markup {
     html! {
         @if before.as_deref() != Some(after) {

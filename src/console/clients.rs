@@ -1,4 +1,4 @@
-//! Clients with their own view of the cluster: the metrics that they push to this broker (KIP-714).
+//! The metrics that clients push to this broker (KIP-714).
 
 use maud::{Markup, html};
 use telemetry::clients::{ClientMetric, ClientReport};
@@ -8,7 +8,7 @@ use web::Request;
 use crate::layout::{self, Column, link};
 use crate::{Clients, Failure};
 
-/// The metrics in the list of clients, by the ends of their names. Of several values, the largest counts.
+/// The metrics shown in the client list, by name suffix. If several series match, the maximum is shown.
 const SHOWN: [(&str, &str); 3] = [
     ("Latency in ms", "_request_latency_avg"),
     ("Errors per second", "_record_error_rate"),
@@ -16,7 +16,8 @@ const SHOWN: [(&str, &str); 3] = [
 ];
 
 pub async fn page(request: &Request, mut cluster: Cluster, clients: Option<&Clients>) -> Result<Markup, Failure> {
-    // Clients of all users are seen by those who may describe the cluster, as this request requires.
+    // An authorization check: the page shows the clients of all users, so it requires Describe on the cluster, as this
+    // request does.
     queries::reassignments(&mut cluster).await?;
     let clients = clients.map(|clients| clients()).unwrap_or_default();
     if let Some(id) = request.parameter("id") {

@@ -11,7 +11,7 @@ use web::Request;
 use crate::layout::{self, Column, link};
 use crate::{Failure, activity, required};
 
-/// Time limit for reading the records whose age is the lag in time.
+/// The timeout for fetching the first unread records, whose age gives the time lag.
 const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub async fn list(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {

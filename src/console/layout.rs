@@ -143,7 +143,7 @@ pub fn number(number: i64) -> String {
     let mut text = if number < 0 { "−".to_owned() } else { String::new() };
     for (at, digit) in digits.char_indices() {
         if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            // Narrow, and without a line break.
+            // A narrow no-break space.
             text.push('\u{202f}');
         }
         text.push(digit);
@@ -179,7 +179,7 @@ pub fn time(ms: i64) -> Markup {
     }
 }
 
-/// Returns the age of a time, which is in milliseconds since the Unix epoch; `None` if it is in the future.
+/// Formats the age of a timestamp (milliseconds since the Unix epoch); `None` if it is in the future.
 pub fn age(ms: i64) -> Option<String> {
     let seconds = now().0.saturating_sub(ms) / 1_000;
     Some(match seconds {

@@ -1,7 +1,7 @@
-//! The console of a broker: a website that shows a cluster.
+//! The broker's web console.
 //!
-//! Each page is made on the server from what [`tools::queries`] finds out, with the rights of the user: the console logs in
-//! to the broker with the user's name and password, as any client does. Pages need no scripts.
+//! Each page is rendered on the server from [`tools::queries`], with the user's permissions: the console logs in to the
+//! broker with the user's name and password, like any client. Pages need no scripts.
 //!
 //! [`Console`] implements [`web::Pages`]. Each other module has one page or two.
 
@@ -43,9 +43,9 @@ pub use changes::Changes;
 
 /// The style sheet of all pages.
 const STYLE: &str = include_str!("style.css");
-/// The number of pages that are made at the same time. Others wait.
+/// The maximum number of pages rendered concurrently. Further requests wait.
 const MAX_PAGES: usize = 4;
-/// The time for which a request waits for other pages.
+/// The maximum time that a request waits for a rendering slot.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// The console of a broker.
@@ -60,7 +60,7 @@ pub struct Console {
 /// Returns the clients that push their own metrics to this broker.
 pub type Clients = Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync>;
 
-/// Why there is no page.
+/// The reason a page cannot be rendered.
 enum Failure {
     /// The request names something that does not exist, or lacks a parameter.
     NotFound(String),
@@ -108,8 +108,8 @@ impl Console {
         outcome
     }
 
-    /// Returns true if the browser called this server by a name of its own. A website could otherwise point its name to
-    /// this address, and read the pages that need no login (DNS rebinding).
+    /// Returns true if `host` is an IP address, `localhost` or the listener's host name. This prevents DNS rebinding: a
+    /// website could point its own name at this address, and read the pages that need no login.
     fn is_called_by_own_name(&self, host: &str) -> bool {
         let name = host.trim_start_matches('[').trim_end_matches(']');
         let own = self.listener.address.rsplit_once(':').map_or("", |(host, _)| host);
@@ -129,7 +129,7 @@ impl Console {
             return Some(Page::text(StatusCode::SERVICE_UNAVAILABLE, "too many pages are loading: try again later"));
         };
         let page = match self.connect(request.credentials.as_ref()).await {
-            // A search decompresses and compares many records.
+            // Rendering can be CPU-bound: a search decompresses and compares many records.
             Ok(cluster) => host::task::cpu_bound(self.make(request, cluster)).await?,
             Err(error) => Err(error.into()),
         };
@@ -174,7 +174,7 @@ fn html(status: StatusCode, markup: Markup) -> Page {
     Page { status, content_type: "text/html; charset=utf-8", body: markup.into_string().into() }
 }
 
-/// Returns a parameter that a page cannot do without.
+/// Returns a required request parameter.
 fn required<'a>(request: &'a Request, name: &str) -> Result<&'a str, Failure> {
     request.parameter(name).ok_or_else(|| Failure::NotFound(format!("the parameter {name} is missing")))
 }

@@ -6,7 +6,7 @@ use tools::queries::{self, Cluster, Health, ListedBroker};
 use crate::Failure;
 use crate::layout::{self, Column, link};
 
-/// The share of a disk in percent above which it is a problem.
+/// Disks whose usage exceeds this percentage are reported.
 const MAX_DISK_USAGE: u8 = 90;
 
 pub async fn page(mut cluster: Cluster) -> Result<Markup, Failure> {

@@ -4,14 +4,15 @@
 
 use serde_json::{Map, Value, json};
 
-/// Messages are not nested deeper.
+/// The maximum nesting depth of a message.
 const MAX_DEPTH: usize = 32;
 
-/// Decodes a message after the prefix of a schema registry: the position of its type in the schema, and its fields.
-/// Returns `None` if the bytes are no message.
+/// Decodes the bytes after the schema registry prefix: the message indexes, then the fields. Returns `None` if the
+/// bytes are not a valid message.
 pub fn decode(bytes: &[u8]) -> Option<Value> {
     let mut reader = Reader(bytes);
-    // Zigzag numbers: how many follow, and the position at each level. 0 stands for the first type.
+    // Skip the message indexes, all zigzag varints: a count, then one index per nesting level. A count of 0 means the
+    // first message type in the schema.
     let levels = reader.varint()? >> 1;
     for _ in 0..levels {
         reader.varint()?;
@@ -45,7 +46,7 @@ fn message(bytes: &[u8], depth: usize) -> Option<Value> {
     Some(Value::Object(fields))
 }
 
-/// Returns the value of a field with a length: text, a message, or bytes in hexadecimal.
+/// Decodes a length-delimited field as text, a message, or bytes in hexadecimal.
 fn nested(bytes: &[u8], depth: usize) -> Value {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.chars().any(|it| it.is_control() && !it.is_whitespace()) => json!(text),

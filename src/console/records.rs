@@ -77,7 +77,7 @@ fn summary(found: &Found) -> String {
     format!("Shown: {shown}, the newest first. Read: {searched}; {rest}.")
 }
 
-/// Returns the address of the next page. Only the records of a single partition have one order.
+/// Returns the URL of the next page. Paging needs a single partition: there is no order across partitions.
 fn older(request: &Request, found: &Found) -> Option<String> {
     request.parameter("partition")?;
     let last = found.continues_before.filter(|_| !found.is_complete)?.to_string();
@@ -136,7 +136,7 @@ pub async fn page(request: &Request, cluster: Cluster, registry: &SchemaRegistry
     Ok(layout::page(&format!("Partition {partition}, offset {offset}"), "Topics", &content))
 }
 
-/// Returns the value of a record as it is.
+/// Returns the raw value of a record.
 pub async fn value(request: &Request, cluster: Cluster) -> Result<Bytes, Failure> {
     let (.., record) = find(request, cluster, usize::MAX).await?;
     record.value.ok_or_else(|| Failure::NotFound("the record is a tombstone".to_owned()))

@@ -1,4 +1,4 @@
-//! The schemas of keys and values, from a schema registry with the API of Confluent's, such as Apicurio or Karapace.
+//! The schemas of keys and values, from a Confluent-compatible schema registry such as Apicurio or Karapace.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,16 +9,16 @@ use serde_json::Value;
 
 use crate::avro;
 
-/// The number of schemas that are kept.
+/// The maximum number of cached schemas.
 const MAX_SCHEMAS: usize = 1_000;
 /// The number of schemas that are fetched for one page.
 const MAX_FETCHES: usize = 10;
-/// The time for all schemas of a page.
+/// The timeout for fetching all schemas of one page.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// After this time a schema is requested again that the registry did not have, in milliseconds.
+/// The time for which a failed schema lookup is cached, in milliseconds.
 const RETRY_MS: u64 = 60_000;
 
-/// The schemas of a registry, by their numbers.
+/// A schema registry client, with a cache by schema id.
 pub struct SchemaRegistry {
     /// The address of the registry; `None` if there is none.
     url: Option<String>,
@@ -36,7 +36,7 @@ pub enum Schema {
     Json,
 }
 
-/// A schema, or the time at which it was missing.
+/// A cache entry: a schema, or the time at which its lookup failed.
 #[derive(Clone)]
 enum Entry {
     Known(Arc<Schema>),
@@ -53,7 +53,7 @@ impl SchemaRegistry {
         }
     }
 
-    /// Returns the schemas with these numbers, as far as the registry has them.
+    /// Returns the schemas with these ids, omitting any that the registry does not return.
     pub async fn get(&self, ids: impl IntoIterator<Item = i32>) -> BTreeMap<i32, Arc<Schema>> {
         let Some(url) = &self.url else { return BTreeMap::new() };
         let (mut found, mut fetches, deadline) = (BTreeMap::new(), 0, monotonic().plus(TIMEOUT));
@@ -111,7 +111,7 @@ impl SchemaRegistry {
     }
 }
 
-/// Reads the response of a registry. Avro is the type that has no name there.
+/// Parses a registry response. A missing schema type means Avro.
 fn parse(response: &str) -> Result<Schema, String> {
     let response: Value = serde_json::from_str(response).map_err(|error| error.to_string())?;
     match response["schemaType"].as_str() {

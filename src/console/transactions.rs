@@ -1,4 +1,4 @@
-//! Transactions, above all those that consumers wait for.
+//! Transactions, especially those that block `read_committed` consumers.
 
 use maud::{Markup, html};
 use tools::queries::{self, BlockingTransaction, Cluster, ListedTransaction};

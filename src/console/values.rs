@@ -9,17 +9,17 @@ use serde_json::Value;
 use crate::protobuf;
 use crate::schemas::Schema;
 
-/// JSON up to this size is indented, which can make it much longer.
+/// JSON is pretty-printed only up to this size, because indentation can make it much longer.
 const MAX_INDENTED_BYTES: usize = 32 << 10;
 /// The part of a key or value that a list shows, in characters.
 const SHOWN_CHARACTERS: usize = 400;
-/// The prefix of values that a schema registry knows: a zero, and the number of the schema.
+/// The size of the schema registry prefix: a zero magic byte and the schema id.
 const SCHEMA_PREFIX_BYTES: usize = 5;
 
 /// The schemas of the values on a page.
 pub type Schemas = BTreeMap<i32, Arc<Schema>>;
 
-/// Returns the number of the schema, and the bytes after the prefix of a schema registry, if there is one.
+/// Splits a value into schema id and payload; `None` if it has no schema registry prefix.
 pub fn schema_id(bytes: &[u8]) -> Option<(i32, &[u8])> {
     let (prefix, rest) = bytes.split_at_checked(SCHEMA_PREFIX_BYTES)?;
     match prefix {
@@ -47,7 +47,7 @@ pub fn short(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
         let text: String = value.to_string().chars().take(SHOWN_CHARACTERS).collect();
         return html! { span.quiet { "schema " (id) } " " (text) };
     }
-    // The end of a cut text may be a part of a character.
+    // Truncated text may end in the middle of a UTF-8 character.
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => Some(text),
         Err(error) if error.error_len().is_none() => std::str::from_utf8(&bytes[..error.valid_up_to()]).ok(),

@@ -10,7 +10,7 @@ use model::{ErrorCode, Uuid};
 use crate::topics::{MAX_RECORDS, policy};
 use crate::{ApiError, Decision, Reply};
 
-/// Creates ACLs. Those that exist already are no error.
+/// Creates ACLs. Creating an ACL that already exists is not an error.
 pub(crate) fn create_acls(image: &Image, acls: Vec<(Uuid, Acl)>) -> Decision {
     let (mut created, mut records) = (BTreeSet::new(), Vec::new());
     let mut results = Vec::with_capacity(acls.len());

@@ -95,7 +95,8 @@ impl Controller {
             BrokerState::Fenced if image.brokers.get(&request.broker).is_some_and(|it| it.in_controlled_shutdown) => {
                 now
             }
-            // The directories fail first, with the records of this heartbeat: the broker must not be elected for them.
+            // Stay fenced if this heartbeat reports a newly failed directory. The failure must be recorded first, or
+            // replicas in that directory could be elected leader.
             BrokerState::Fenced if !request.want_fence && caught_up && !reports_failed_directory(image, request) => {
                 BrokerState::Unfenced
             }
@@ -115,8 +116,8 @@ impl Controller {
         }
     }
 
-    /// Returns whether every active broker has applied the metadata up to `since`, and so the leaders elected by a
-    /// controlled shutdown.
+    /// Returns whether every active broker has applied the metadata up to `since`, and therefore knows the leaders that
+    /// the controlled shutdown elected.
     fn active_brokers_have_applied(&self, image: &Image, since: Option<Offset>) -> bool {
         let active = image.brokers.keys().filter(|id| image.is_active(**id));
         let mut applied = active.map(|id| self.sessions.metadata_offset(*id));
@@ -185,7 +186,7 @@ impl Controller {
     }
 }
 
-/// Returns true if a heartbeat reports a directory as offline that the metadata has as online.
+/// Returns true if a heartbeat reports an offline directory that the metadata still lists as online.
 fn reports_failed_directory(image: &Image, request: &BrokerHeartbeat) -> bool {
     let Some(broker) = image.brokers.get(&request.broker) else { return false };
     image.metadata_version().is_some_and(MetadataVersion::has_directories)
@@ -197,8 +198,8 @@ fn reports_failed_directory(image: &Image, request: &BrokerHeartbeat) -> bool {
 enum BrokerState {
     Fenced,
     Unfenced,
-    /// With the metadata offset that all active brokers must have applied; `None` in the decision that starts the
-    /// shutdown.
+    /// Holds the metadata offset that all active brokers must apply before this broker may stop; `None` in the decision
+    /// that starts the shutdown.
     ControlledShutdown(Option<Offset>),
     ShutdownNow,
 }

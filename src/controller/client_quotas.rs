@@ -27,7 +27,7 @@ const CLIENT_QUOTAS: &[(&str, QuotaType)] = &[
 /// The quotas of IP addresses (KIP-612).
 const IP_QUOTAS: &[(&str, QuotaType)] = &[("connection_creation_rate", QuotaType::Int)];
 
-/// Changes the quotas of each entity, or none of them.
+/// Alters client quotas. The changes to each entity are applied together or not at all.
 pub(crate) fn alter_client_quotas(image: &Image, request: AlterClientQuotas) -> Decision {
     let mut records: Vec<Record> = Vec::new();
     let mut results: BTreeMap<QuotaEntity, Result<(), ApiError>> = BTreeMap::new();
@@ -35,7 +35,7 @@ pub(crate) fn alter_client_quotas(image: &Image, request: AlterClientQuotas) -> 
         let mut keys = BTreeSet::new();
         let is_repeated = results.contains_key(&alteration.entity)
             || !alteration.quotas.iter().all(|(key, _)| keys.insert(key.as_str()));
-        // The changes of the entity's first alteration remain, as in Kafka.
+        // A duplicate entity gets an error, but its first alteration still takes effect, as in Kafka.
         let result = match is_repeated {
             true => Err(invalid(format!("Ignoring duplicate entity {}", display(&alteration.entity)))),
             false => alter(image, &alteration, &request.unknown_hosts).map(|changes| records.extend(changes)),

@@ -94,8 +94,8 @@ impl Controller {
             }
             records.push(record);
         }
-        // A broker validates its own configuration before it forwards the request, so these errors come before the
-        // controller's.
+        // Match Kafka's error precedence: there, a broker validates broker configs before it forwards the request, so
+        // its errors come before the controller's.
         let broker_first = resource.kind == ResourceType::BROKER;
         if broker_first {
             self.validate(image, resource, &current, &wanted)?;
@@ -220,7 +220,7 @@ fn check_record(image: &Image, record: &ConfigRecord) -> Result<(), ApiError> {
 }
 
 /// Requires the name of a broker resource to be a broker id (`ControllerConfigurationValidator.validateBrokerName`).
-/// The broker that forwards the request has already checked that it is its own.
+/// The forwarding broker has already checked that the id is its own.
 fn check_broker_name(resource: &ConfigResource) -> Result<(), ApiError> {
     if resource.kind != ResourceType::BROKER || resource.name.is_empty() {
         return Ok(());

@@ -6,7 +6,7 @@ use model::{ErrorCode, KafkaPrincipal, Timestamp};
 
 use crate::{Controller, Decision, Reply};
 
-/// Most tokens that expire at a time.
+/// The maximum number of expired tokens that one sweep removes.
 const MAX_EXPIRED: usize = 1_000;
 
 /// A CreateDelegationToken request.
@@ -18,9 +18,9 @@ pub struct CreateDelegationToken {
     pub owner: KafkaPrincipal,
     /// The client.
     pub requester: KafkaPrincipal,
-    /// Those who may renew the token, beside its owner.
+    /// The principals that may renew the token, besides its owner.
     pub renewers: Vec<KafkaPrincipal>,
-    /// The age at which the token cannot be renewed any more; the maximum if it is not positive.
+    /// The maximum lifetime of the token. Zero or less means `delegation.token.max.lifetime.ms`.
     pub max_lifetime_ms: i64,
 }
 

@@ -26,7 +26,7 @@ impl EffectiveConfig {
         Self { file, id, latest: None }
     }
 
-    /// Returns the configuration with the dynamic configs of `image`, or the static one if these contradict each other.
+    /// Returns the configuration with the dynamic configs of `image`, or the static configuration if they conflict.
     pub(crate) fn node_config(&mut self, image: &Image) -> Arc<NodeConfig> {
         self.effective(image).node.clone()
     }
@@ -52,8 +52,8 @@ impl EffectiveConfig {
     }
 }
 
-/// The topic configs that elections depend on. Only these two keys are read, since thousands of topics may need them at
-/// once.
+/// The topic configs that elections depend on. Resolving just these two keys keeps it cheap to elect leaders for
+/// thousands of topics at once.
 #[derive(Clone, Copy)]
 pub(crate) struct ElectionDefaults {
     min_isr: i32,

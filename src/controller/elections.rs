@@ -131,7 +131,7 @@ impl Controller {
     }
 }
 
-/// Returns whether the result is ELECTION_NOT_NEEDED. Responses for all partitions leave these out.
+/// Returns whether the result is ELECTION_NOT_NEEDED. Such results are omitted if the request was for all partitions.
 fn is_not_needed(result: &Result<(), ApiError>) -> bool {
     result.as_ref().is_err_and(|error| error.code == ErrorCode::ElectionNotNeeded)
 }

@@ -13,7 +13,8 @@ use crate::configs::MIN_ISR;
 use crate::effective_config::ElectionDefaults;
 
 impl Controller {
-    /// Adds the records that end the eligibility of replicas which the changed configurations outdate.
+    /// Returns the config records, followed by records that clear the ELRs that a new `min.insync.replicas`
+    /// invalidates.
     pub(crate) fn with_cleared_elr(&mut self, image: &Image, records: Vec<ConfigRecord>) -> Vec<Record> {
         let changes: Vec<_> = records.iter().filter(|it| it.name == MIN_ISR && image.has_elr()).cloned().collect();
         let mut all: Vec<_> = records.into_iter().map(Record::from).collect();
@@ -27,7 +28,7 @@ impl Controller {
             if change.resource_type == ResourceType::TOPIC.0 {
                 match after.topic(&change.resource_name) {
                     Some(topic) => all.extend(outdated_in_topic(&after, topic, &defaults)),
-                    // The request creates the topic.
+                    // The topic is not in the image yet: this request creates it.
                     None => all.push(clear(&change.resource_name)),
                 }
             } else if after.topics().all(|topic| kept(&after, topic, &defaults).next().is_none()) {
@@ -41,13 +42,14 @@ impl Controller {
     }
 }
 
-/// Returns records that end all eligibility in partitions with a leader, for when the feature is disabled or enabled.
-/// Between the two, their leaders may commit records without the eligible replicas.
+/// Returns records that clear the ELR of every partition with a leader, for when the feature is disabled or enabled.
+/// While it is disabled, leaders may commit records that the eligible replicas lack.
 pub(crate) fn clear_where_led(image: &Image) -> Vec<Record> {
     image.topics().flat_map(|topic| outdated(topic, |partition| partition.leader != NodeId::NONE)).collect()
 }
 
-/// Returns one record for the topic if no partition keeps its eligible replicas, else one for each partition.
+/// Returns records that clear a topic's stale ELRs: a single ClearElrRecord if no partition keeps its ELR, otherwise
+/// one change per affected partition.
 fn outdated_in_topic(image: &Image, topic: &Topic, defaults: &ElectionDefaults) -> Vec<Record> {
     if kept(image, topic, defaults).next().is_none() {
         return vec![clear(&topic.name)];

@@ -14,7 +14,7 @@ use crate::{BrokerUnreachable, ChangeDelegationToken, CreateDelegationToken};
 pub use client_quotas::*;
 pub use partitions::*;
 
-/// An event. It brings all random values that the decision needs, such as topic ids and seeds for replica placement.
+/// An event. It carries all random values that the decision needs, such as topic ids and seeds for replica placement.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// Writes the first records of a new cluster; no effect if the log has records.
@@ -41,7 +41,7 @@ pub enum Event {
     FenceBroker(NodeId),
     /// UnregisterBroker.
     UnregisterBroker(NodeId),
-    /// AlterPartition: a leader requests another ISR (KIP-497).
+    /// AlterPartition: a leader requests an ISR change (KIP-497).
     AlterPartition(AlterPartition),
     /// AssignReplicasToDirs: a broker reports the directories of its replicas (KIP-858).
     AssignReplicas(AssignReplicas),
@@ -65,12 +65,12 @@ pub enum Event {
     DeleteAcls(Vec<AclFilter>),
     /// AlterClientQuotas (KIP-546).
     AlterClientQuotas(AlterClientQuotas),
-    /// CreateTopics, DeleteTopics or CreatePartitions within the quota of the client (KIP-599).
+    /// CreateTopics, DeleteTopics or CreatePartitions, subject to the client's controller mutation quota (KIP-599).
     Limited(LimitedClient, Box<Event>),
     /// AllocateProducerIds: a broker needs a block of producer ids (KIP-730).
     AllocateProducerIds(AllocateProducerIds),
     /// Runs the periodic tasks: expired sessions, preferred and unclean elections. The reply has the delay until the
-    /// next tick. Never submit it where brokers send no heartbeats: all of them would be fenced.
+    /// next tick. Submit ticks only if brokers send heartbeats; otherwise every broker would be fenced.
     Tick,
 }
 
@@ -99,9 +99,9 @@ pub struct NewTopic {
     pub name: String,
     /// The id, a random one that the caller chose.
     pub id: TopicId,
-    /// The number of partitions; -1 is the default, or the number of `assignments`.
+    /// The number of partitions; -1 to take it from `assignments`, or else from the broker default.
     pub partitions: i32,
-    /// The replication factor; -1 is the default, or that of `assignments`.
+    /// The replication factor; -1 to take it from `assignments`, or else from the broker default.
     pub replication_factor: i16,
     /// The replicas of each partition; empty if the controller places them.
     pub assignments: Vec<(i32, Vec<NodeId>)>,

@@ -84,7 +84,7 @@ impl Controller {
             KRAFT_VERSION if level != current => {
                 return reject("Can't downgrade the version of this feature.".to_owned());
             }
-            // The response waits until this offset is committed, so there must be a record.
+            // Write a no-op record, so that the response has a commit to wait for.
             KRAFT_VERSION if update.kind == UpgradeType::Upgrade => return Ok(Some(NoOpRecord::default().into())),
             KRAFT_VERSION => return Ok(None),
             name if Feature::named(name).is_none() => return reject(format!("Feature {name} not found.")),
@@ -99,8 +99,8 @@ impl Controller {
         Ok(Some(record.into()))
     }
 
-    /// Returns why the level cannot be set: a node does not support it, or a voter has not registered and may not.
-    /// Offline nodes count.
+    /// Returns why the level cannot be set: a node does not support it, or a voter has not registered, so its supported
+    /// levels are unknown. Offline nodes are checked too.
     fn reason_not_supported(&self, image: &Image, request: &UpdateFeatures, update: &FeatureUpdate) -> Option<String> {
         let check = |what: String, range: Option<(i16, i16)>| match range.unwrap_or_default() {
             (min, max) if (min..=max).contains(&update.level) => None,
@@ -131,8 +131,8 @@ impl Controller {
         })
     }
 
-    /// Returns records that leave one `min.insync.replicas` for all brokers, as eligible leader replicas require
-    /// (`maybeGenerateElrSafetyRecords`).
+    /// Returns records that ensure a cluster-wide `min.insync.replicas` and remove per-broker overrides, as eligible
+    /// leader replicas require (`maybeGenerateElrSafetyRecords`).
     fn elr_safety_records(&self, image: &Image) -> Vec<Record> {
         let of_brokers = || image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::BROKER);
         let sets =

@@ -65,7 +65,7 @@ pub use unreachable::{BrokerUnreachable, Evidence};
 /// The static configuration of a controller.
 #[derive(Clone, Debug)]
 pub struct ControllerConfig {
-    /// The cluster id. Registrations with another one are rejected.
+    /// The cluster id. Registrations with a different id are rejected.
     pub cluster_id: ClusterId,
     /// The configuration of the controller's own node.
     pub node: Arc<NodeConfig>,

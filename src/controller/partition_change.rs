@@ -1,7 +1,7 @@
 //! Builds the PartitionChangeRecord of one partition: leader, ISR, eligible leader replicas, replicas, directories
 //! (`PartitionChangeBuilder`). Only this module elects leaders of existing partitions.
 //!
-//! Create a [`PartitionChange`] with [`PartitionChange::new`], set the fields that shall differ, and call
+//! Create a [`PartitionChange`] with [`PartitionChange::new`], set the fields to change, and call
 //! [`PartitionChange::record`].
 
 use std::collections::BTreeSet;
@@ -128,7 +128,7 @@ impl<'a> PartitionChange<'a> {
                 }
             }
         }
-        // A removed replica must not keep fetching in the old leader epoch. Naming the leader bumps the epoch.
+        // Bump the leader epoch, by setting the leader field, so that a removed replica cannot keep fetching.
         if record.leader == SAME_LEADER && !contains_all(&self.replicas, &old.replicas) {
             record.leader = old.leader;
         }
@@ -199,7 +199,7 @@ impl<'a> PartitionChange<'a> {
             BrokerChange::Added(id) if id == broker => true,
             _ => self.image.is_active(broker),
         };
-        // A replica may move from a directory that failed to another one.
+        // A replica in a failed directory may lead if this change moves it to an online directory.
         let is_moved = |(id, directory)| id == broker && has_online_dir(self.image, broker, directory);
         alive && (is_replica_online(self.image, self.partition, broker) || self.moved.is_some_and(is_moved))
     }
@@ -245,7 +245,7 @@ impl<'a> PartitionChange<'a> {
 
 /// Records the last known leader while the partition has none, so that it may be elected again.
 ///
-/// Kafka overwrites it with -1 when a leaderless partition loses a replica. That is of no use, and is not done here.
+/// Kafka overwrites the last known leader with -1 when a leaderless partition loses a replica. Ottla keeps it.
 fn update_last_known_leader(record: &mut PartitionChangeRecord, old: &Partition) {
     if record.leader == NodeId::NONE && old.last_known_elr.is_empty() && old.leader != NodeId::NONE {
         record.last_known_elr = Some(vec![old.leader]);

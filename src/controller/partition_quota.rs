@@ -53,7 +53,7 @@ impl PartitionQuota {
 }
 
 impl Controller {
-    /// Decides an event within the quota of its client, and adds the throttle time to its reply.
+    /// Processes an event subject to its client's quota, and adds the throttle time to the reply.
     pub(crate) fn decide_limited(
         &mut self,
         image: &Image,

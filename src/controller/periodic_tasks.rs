@@ -49,8 +49,8 @@ impl Controller {
         Decision::of(draft.records, Reply::Tick { next_tick_ms })
     }
 
-    /// Fences one broker, based on an image in which the previous ones are fenced already: a partition that moved from
-    /// one of those to this broker has to move again.
+    /// Fences one broker, using an image that includes the earlier fencings of this tick: a leadership that has just
+    /// moved to this broker must move again.
     fn fence_expired(&mut self, draft: &mut Draft, id: NodeId) {
         draft.replay_new_records();
         if let Some(broker) = draft.image.brokers.get(&id).cloned() {

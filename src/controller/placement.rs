@@ -50,8 +50,8 @@ pub(crate) fn has_uncordoned_dir(broker: &RegisterBrokerRecord) -> bool {
     }
 }
 
-/// Returns whether new replicas may be placed on the broker. One that was fenced during its controlled shutdown counts
-/// as any other fenced broker.
+/// Returns whether new replicas may be placed on the broker. A broker that was fenced during its controlled shutdown is
+/// treated like any other fenced broker.
 fn is_usable(broker: &RegisterBrokerRecord) -> bool {
     (broker.fenced || !broker.in_controlled_shutdown) && has_uncordoned_dir(broker)
 }
@@ -148,8 +148,8 @@ impl RackList {
         Ok(())
     }
 
-    /// Returns the replicas of the next partition. The first is an unfenced broker. The others come from the racks in
-    /// turn, from each rack unfenced brokers first.
+    /// Returns the replicas of the next partition. The first is an unfenced broker. The rest are chosen round-robin
+    /// across racks, preferring unfenced brokers within each rack.
     fn next(&mut self, replicas: usize, random: &mut Random) -> Vec<NodeId> {
         if self.round == self.unfenced && self.unfenced > 1 {
             self.shuffle(random); // All stripes are used up: shuffle, so that partitions do not repeat the same replicas.

@@ -22,7 +22,7 @@ impl Controller {
             let mut one = |wanted: &ReassignedPartition| {
                 let record = self.reassign(image, &name, wanted, request.allow_replication_factor_change)?;
                 if record.is_some() && records.len() >= MAX_RECORDS {
-                    return Err(ApiError::code(ErrorCode::UnknownServerError)); // Kafka's list is full.
+                    return Err(ApiError::code(ErrorCode::UnknownServerError)); // Kafka's error for too many records.
                 }
                 records.extend(record.map(Record::from));
                 Ok(())
@@ -89,7 +89,7 @@ impl Controller {
         Ok(change.record(topic.id, index))
     }
 
-    /// Starts a reassignment. One that adds no replica, such as another order of the same ones, usually completes at
+    /// Starts a reassignment. If it adds no replica, for example if it only reorders them, it usually completes at
     /// once.
     fn start(
         &mut self,
@@ -110,9 +110,11 @@ impl Controller {
         let removing = difference(&partition.replicas, target);
         let adding = difference(target, &partition.replicas);
         change.replicas = target.iter().chain(&removing).copied().collect();
-        // Kafka also removes the replicas that an earlier reassignment was removing, even if this one keeps them.
+        // Always overwrite the list. Kafka keeps the old list if the new one is empty, and then removes replicas that
+        // are in the new target.
         change.removing = removing;
-        // Replicas that an earlier reassignment was adding stay marked as added, so that this one can be cancelled.
+        // If the new target adds nothing, keep the earlier reassignment's adding replicas, so that cancelling still
+        // works.
         if !adding.is_empty() {
             change.adding = adding;
         }
@@ -161,7 +163,8 @@ pub(crate) fn completed(
     }
     let (replicas, isr) = (without(replicas, removing), without(isr, removing));
     let left_empty = !removing.is_empty() && (replicas.is_empty() || isr.is_empty());
-    // A replica that an earlier reassignment added and this one removes is in both lists. Kafka waits for it forever.
+    // A replica that an earlier reassignment added and this one removes is in both lists. Do not wait for it to catch
+    // up (Kafka waits forever).
     let adding = without(adding, removing);
     let all_new_in_sync = adding.iter().all(|id| isr.contains(id));
     // If the replication factor decreases, all remaining replicas must be in sync, or the ISR would shrink needlessly.

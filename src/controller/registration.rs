@@ -99,8 +99,8 @@ impl Controller {
     ///   enough, since a copy of the disk has the same directory id.
     /// - The previous process has ended, as far as is known ([`crate::sessions::BrokerSessions::has_ended`]).
     ///
-    /// The broker in the controller's own process needs neither, unless it has sent a heartbeat since this node became
-    /// active: its previous process was that of the controller.
+    /// The broker in the controller's own process is exempt from both conditions, since the two restart together. The
+    /// exemption ends once that broker has sent a heartbeat to this active controller.
     fn replaces_ended_process(&self, existing: &RegisterBrokerRecord, request: &RegisterBroker) -> bool {
         let is_own = request.broker == self.config.node_id && !self.sessions.has_sent_heartbeat(request.broker);
         let has_its_disk = request.log_dirs.iter().any(|dir| existing.log_dirs.contains(dir));

@@ -26,7 +26,7 @@ pub enum Reply {
     RegisterBroker(Result<BrokerEpoch, ApiError>),
     /// The state of the broker after the heartbeat.
     BrokerHeartbeat(Result<BrokerStatus, ApiError>),
-    /// The consequence of the evidence.
+    /// The outcome of reporting a broker as unreachable.
     BrokerUnreachable {
         /// True if the broker was fenced.
         fenced: bool,
@@ -57,7 +57,7 @@ pub enum Reply {
     DeleteAcls(Result<Vec<Result<Vec<Acl>, ApiError>>, ApiError>),
     /// The result of each entity.
     AlterClientQuotas(Vec<(QuotaEntity, Result<(), ApiError>)>),
-    /// The reply to the event that was limited.
+    /// The reply to an event that was subject to the controller mutation quota.
     Limited {
         /// The reply.
         reply: Box<Reply>,
@@ -68,7 +68,7 @@ pub enum Reply {
     AllocateProducerIds(Result<ProducerIdBlock, ApiError>),
     /// The due periodic tasks have run.
     Tick {
-        /// Milliseconds until the next tick at the latest.
+        /// The maximum delay until the next tick, in milliseconds.
         next_tick_ms: i64,
     },
 }

@@ -12,11 +12,11 @@ use crate::unreachable::Suspicion;
 /// Milliseconds on the controller's own clock, which starts at 0 and advances with [`BrokerSessions::advance`].
 pub(crate) type Elapsed = i64;
 
-/// After this many missed heartbeat intervals a broker's process counts as ended. A live one may lose one heartbeat and
-/// delay the next.
+/// A broker's process is presumed dead after this many missed heartbeat intervals. This allows a live broker to lose
+/// one heartbeat and send the next one late.
 const MISSED_HEARTBEATS: i64 = 3;
-/// Live brokers send a heartbeat to a new active controller at once. A broker without one after this time had ended
-/// before. That is the only sign after a power failure of the whole cluster, which no other node has observed.
+/// A broker's process is presumed dead if a new active controller gets no heartbeat from it within this time; live
+/// brokers send one at once. After a cluster-wide power failure there is no other evidence, as no node saw it die.
 const FIRST_HEARTBEAT_MS: i64 = 500;
 
 /// The sessions of brokers.
@@ -81,9 +81,8 @@ impl BrokerSessions {
     /// Advances the clock, drops sessions of earlier incarnations, and starts sessions for unfenced brokers that have
     /// none.
     ///
-    /// One call advances the clock by two check intervals at most, however far the wall clock jumped. Neither a clock
-    /// that is set nor a suspended controller may expire the sessions of brokers whose heartbeats could not be
-    /// processed.
+    /// One call advances the clock by at most two check intervals, however far the wall clock jumped. Otherwise a clock
+    /// adjustment or a paused controller would expire the sessions of healthy brokers.
     pub(crate) fn advance(&mut self, image: &Image, now: Timestamp) -> Elapsed {
         let passed = self.wall.map_or(0, |wall| now.0.saturating_sub(wall.0));
         self.wall = Some(now);
@@ -150,7 +149,7 @@ impl BrokerSessions {
         silent.copied().collect()
     }
 
-    /// Returns the offset of the last metadata record that a broker has applied, by its last heartbeat.
+    /// Returns the metadata offset that a broker reported in its last heartbeat.
     pub(crate) fn metadata_offset(&self, broker: NodeId) -> Offset {
         self.brokers.get(&broker).map_or(Offset::NONE, |session| session.metadata_offset)
     }

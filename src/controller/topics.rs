@@ -9,7 +9,7 @@ use model::ErrorCode;
 
 use crate::ApiError;
 
-/// The maximum number of partitions in one CreateTopics request. Records of more would not fit into one batch.
+/// The maximum number of partitions in one CreateTopics request, so that its records fit into one batch.
 const MAX_PARTITIONS: i64 = 10_000;
 /// The maximum number of records for one request (`QuorumController.MAX_RECORDS_PER_USER_OP`).
 pub(crate) const MAX_RECORDS: usize = 10_000;

@@ -1,5 +1,5 @@
 //! Fencing of brokers whose process has provably ended, before their session expires. Apache Kafka always waits for the
-//! session.
+//! session timeout.
 //!
 //! Only a timeout detects a broker that is slow, paused or partitioned. A killed process is different: its machine's
 //! kernel closes all its connections and refuses new ones. A paused process keeps its connections, and its kernel
@@ -11,12 +11,12 @@
 //! - unless earlier evidence against this incarnation was wrong.
 //!
 //! The last condition prevents repeated leader changes where a proxy or a firewall closes and refuses connections in
-//! place of the broker. Such a broker is fenced once, its next heartbeat unfences it, and from then on only its session
-//! counts.
+//! place of the broker. Such a broker is fenced once and unfenced by its next heartbeat. From then on, evidence against
+//! it is ignored and only the session timeout applies.
 //!
-//! A broker that restarts within milliseconds may listen again before any connection was refused. It does not respond
-//! until it has registered. That fences no broker, as a slow one behaves the same. But a new incarnation on the same
-//! disk may then register at once ([`Suspicion::proves_restart`]).
+//! A broker that restarts within milliseconds may be listening again before any connection is refused, but does not
+//! respond until it has registered. This silence is not enough to fence it, since a slow broker looks the same. It does
+//! allow a new incarnation on the same disk to register at once ([`Suspicion::proves_restart`]).
 
 use machine::EventContext;
 use metadata::Image;
@@ -61,7 +61,7 @@ pub enum Evidence {
 pub(crate) struct Suspicion {
     disconnected: Option<Elapsed>,
     connection_refused: Option<Elapsed>,
-    /// The time since which another process seems to listen in its place.
+    /// The time at which a new process last appeared to be listening on the broker's address.
     replaced: Option<Elapsed>,
     /// The time at which it was fenced because of the evidence.
     fenced: Option<Elapsed>,

@@ -42,11 +42,11 @@ pub struct ControllerNode {
     cluster_id: ClusterId,
     observers: Mutex<Observers>,
     admission: Admission,
-    /// `None` if all clients may do everything.
+    /// `None` if no authorizer is configured: every request is allowed.
     authorizer: Option<Arc<Authorizer>>,
     tokens: DelegationTokens,
     json_web_keys: JsonWebKeys,
-    /// The session of requests of this node's own broker.
+    /// The session used for requests from this node's own broker.
     own_session: Arc<Session>,
 }
 
@@ -66,7 +66,7 @@ impl ControllerNode {
             quorum,
             images,
             status,
-            // The configuration was valid at the start; nobody has rights otherwise.
+            // The authorizer config was validated at startup. If it fails here anyway, deny everything.
             authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
             tokens: DelegationTokens::new(&config),
             json_web_keys: JsonWebKeys::default(),
@@ -110,12 +110,12 @@ impl ControllerNode {
         self.images.borrow().image.clone()
     }
 
-    /// Returns the rights of a request's client.
+    /// Returns the permissions of the client that sent a request.
     fn authorization(&self, context: &Context) -> Authorization {
         Authorization::new(self.authorizer.as_ref(), &self.image(), context)
     }
 
-    /// Returns true if the client of a session may send the messages of a voter.
+    /// Returns true if the session's client is authorized to send Raft messages.
     fn is_voter_session(&self, session: &Session) -> bool {
         let rights = Authorization::of_session(self.authorizer.as_ref(), &self.image(), session, ApiKey::Vote);
         rights.cluster(AclOperation::ClusterAction)

@@ -1,7 +1,7 @@
 //! The channel to the active controller (`NodeToControllerChannelManager`, `ForwardingManager`): a function call if it
 //! is this node, else a connection to its listener.
 //!
-//! - [`Controllers::call`] sends one request of this node's own.
+//! - [`Controllers::call`] sends a request that originates on this node.
 //! - [`Controllers::forward`] forwards a client's request in an Envelope (KIP-590) and returns the controller's
 //!   response.
 //! - [`Controllers::until_applied`] and [`Controllers::until_published`] wait for metadata on this node.
@@ -35,9 +35,9 @@ pub use voter_transport::VoterTransport;
 
 /// Delay before a request is retried, unless another controller becomes active sooner.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Limit for client requests that are forwarded at a time.
+/// The maximum number of forwarded client requests in flight.
 const MAX_FORWARDED: usize = 64;
-/// Longest time for which a response waits until this broker has published the change that it reports: half of the
+/// The maximum time that a response waits for this broker to publish the request's metadata change: half of the
 /// clients' default request timeout.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -67,7 +67,7 @@ pub enum ControllerError {
     Unreachable(#[from] io::Error),
 }
 
-/// Requests of one kind to the active controller: what a task needs of [`Controllers`].
+/// Sends requests of one type to the active controller. Tasks use this trait instead of all of [`Controllers`].
 pub trait ControllerChannel<R: ClientRequest>: Send + Sync {
     /// Sends a request to the active controller, without retries: see [`Controllers::call`].
     ///
@@ -93,7 +93,7 @@ where
     }
 }
 
-/// The way to the active controller.
+/// The route to the active controller.
 #[derive(Debug)]
 enum Route {
     Local,
@@ -126,8 +126,8 @@ impl Controllers {
     /// Sends a request to the active controller, without retries.
     ///
     /// # Errors
-    /// No active controller is known or reachable, or it resigned meanwhile. The request may have been executed all the
-    /// same.
+    /// No active controller is known or reachable, or it resigned during the request. The request may still have been
+    /// executed.
     pub async fn call<R: ClientRequest>(&self, request: R) -> Result<R::Response, ControllerError>
     where
         ControllerNode: Handle<R>,
@@ -164,21 +164,21 @@ impl Controllers {
         let _ = host::task::timeout(PUBLISH_TIMEOUT, published.wait_for(|end| condition(*end))).await;
     }
 
-    /// Waits until this broker has published all that its own controller has applied, so that the response may report
-    /// it.
+    /// Waits until this broker has published all metadata that the local controller has applied, so that a client can
+    /// read its own change.
     async fn until_caught_up(&self) {
         let decided = self.images.borrow().end;
         self.until_published(|end| end >= decided).await;
     }
 
-    /// Waits for another active controller, at most 50 ms.
+    /// Backs off before a retry: waits 50 ms, or until the active controller changes.
     pub async fn pause(&self) {
         let mut status = self.status.clone();
         status.borrow_and_update();
         let _ = host::task::timeout(RETRY_DELAY, status.changed()).await;
     }
 
-    /// Waits until another node than at the time of the call is the active controller.
+    /// Waits until a different node becomes the active controller.
     pub async fn new_leader(&self) {
         let mut status = self.status.clone();
         let before = status.borrow().leader;

@@ -1,4 +1,4 @@
-//! The controllers' side of a node (`ControllerServer`), and the way from any node to the active controller.
+//! The controller side of a node (`ControllerServer`), and the channel from any node to the active controller.
 //!
 //! - [`ControllerService`] serves the controller's listeners. It passes Kafka's APIs to the [`ControllerNode`], which
 //!   submits them to the quorum, and messages of other voters to the quorum itself.

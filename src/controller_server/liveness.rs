@@ -1,5 +1,5 @@
-//! Periodic tasks of a controller: it detects dead brokers by their connections, sooner than their sessions time out,
-//! and the active controller's clock ticks.
+//! Background tasks of a controller: detecting dead brokers from their connections before their sessions time out, and
+//! sending periodic ticks to the active controller.
 
 mod connection;
 mod probe;
@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 /// Delay before a tick that was not accepted is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Watches the brokers and sends the controller's ticks. Dropping it ends its tasks too, a moment later.
+/// Watches the brokers and sends the controller's ticks. Dropping it stops its tasks without waiting for them.
 pub struct BrokerLivenessMonitor {
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,

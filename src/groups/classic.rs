@@ -1,7 +1,7 @@
 //! Classic groups, whose leader computes the assignment (`ClassicGroup`).
 //!
-//! A group that has members, or waits for some, is a [`ClassicGroup`]: soft state that knows more than the record of
-//! its last generation. Of any other classic group only the record exists.
+//! A group with members or pending members is a [`ClassicGroup`]: soft state that holds more than the record of its
+//! last generation. Any other classic group exists only as its record.
 //!
 //! States and transitions:
 //!
@@ -30,8 +30,9 @@ use crate::{Decision, GroupId, Groups, Record, Response, Settings, Token};
 pub(crate) use group::{ClassicGroup, GroupState};
 pub(crate) use member::Member;
 
-/// The maximum time that a new member is parked in its first join, whatever its session timeout: it cannot send
-/// heartbeats, and a member whose client is gone must not stay forever (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
+/// The maximum time that a new member's first JoinGroup stays parked, regardless of its session timeout. A parked
+/// member sends no heartbeats, so this limit removes it if its client is gone
+/// (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1000;
 
 /// The parts of the coordinator that a classic group uses while it handles an event.
@@ -60,8 +61,8 @@ impl GroupContext<'_> {
 }
 
 impl Groups {
-    /// Runs `decide` on the soft state of a classic group, and drops the state afterwards if the group's record is all
-    /// that is left. Returns `None` for a group without soft state.
+    /// Runs `decide` on the soft state of a classic group, then drops that state if the group is idle. Returns `None`
+    /// for a group without soft state.
     fn with_classic<T>(
         &mut self,
         now: Timestamp,

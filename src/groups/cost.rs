@@ -1,4 +1,4 @@
-//! Estimates which decisions take long. Those must not run on the threads that serve sockets.
+//! Estimates which decisions are too slow to run on the network threads.
 
 use crate::{CommitTopic, Event, Group, Groups, Request, State};
 
@@ -6,7 +6,7 @@ use crate::{CommitTopic, Event, Group, Groups, Request, State};
 const MANY: usize = 100;
 
 impl Groups {
-    /// Returns true if an event may take longer than some ten microseconds.
+    /// Returns true if an event may take longer than a few tens of microseconds.
     pub fn is_heavy(&self, state: &State, event: &Event) -> bool {
         let request = match event {
             Event::Request { request, .. } => request,

@@ -45,7 +45,7 @@ pub struct Token(pub u64);
 pub struct ClusterView {
     topics: Map<TopicName, Topic>,
     names: Map<TopicId, TopicName>,
-    /// The topics that were deleted last, oldest first.
+    /// The most recently deleted topics, oldest first.
     deleted: rpds::QueueSync<TopicId>,
     /// The offset of the metadata image. Records of regular expressions contain it.
     pub version: i64,
@@ -55,7 +55,7 @@ pub struct ClusterView {
     creations: (i64, u64),
     /// `group.consumer.assignment.interval.ms`, a dynamic configuration; `None` until it is known.
     pub consumer_assignment_interval_ms: Option<i32>,
-    /// The configurations of groups that have their own, by group id (KIP-1043).
+    /// Per-group configuration overrides, by group id (KIP-1043).
     pub configs: Map<String, GroupConfig>,
 }
 
@@ -83,8 +83,8 @@ pub struct GroupConfig {
 const MAX_DELETED: usize = 10_000;
 
 impl ClusterView {
-    /// Creates a view without topics, at this offset of the metadata log. Update it as metadata changes: a new view
-    /// looks as if all topics had changed.
+    /// Creates a view without topics, at this offset of the metadata log. Update the view as metadata changes instead
+    /// of rebuilding it: the coordinator treats a new view as if all topics had changed.
     pub fn new(version: i64) -> Self {
         Self { version, changes: (version, 0), creations: (version, 0), ..Self::default() }
     }
@@ -96,7 +96,7 @@ impl ClusterView {
         }
         if !self.names.contains_key(&topic.id) {
             self.creations.1 += 1;
-            self.remove(&name); // An earlier topic of this name.
+            self.remove(&name); // Drop any earlier topic with the same name.
         }
         self.changes.1 += 1;
         self.names.insert_mut(topic.id, name.clone());
@@ -116,8 +116,8 @@ impl ClusterView {
         }
     }
 
-    /// Returns the ids of deleted topics, as far as they are remembered. A topic that is neither here nor in
-    /// [`ClusterView::topics`] may be newer than the view.
+    /// Returns the ids of recently deleted topics. A topic that is neither among them nor in [`ClusterView::topics`]
+    /// may be newer than the view.
     pub(crate) fn deleted_topics(&self) -> impl Iterator<Item = TopicId> {
         self.deleted.iter().copied()
     }

@@ -1,7 +1,7 @@
 //! The history of each group: why it rebalanced, in plain words (KIP-800 and the log lines of `GroupMetadataManager`).
 //!
-//! Soft state: a new coordinator knows nothing that happened before it. Its size is limited, whatever clients send: by
-//! [`MAX_EVENTS`] for each group, [`MAX_TEXT`] for each text, and [`MAX_BYTES`] for all groups.
+//! The history is soft state and is lost when the coordinator moves. Its size is bounded, whatever clients send: by
+//! [`MAX_EVENTS`] per group, [`MAX_TEXT`] per string, and [`MAX_BYTES`] for all groups together.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -18,7 +18,7 @@ const MAX_TEXT: usize = 400;
 const MAX_BYTES: usize = 1 << 20;
 /// The approximate size of an event without its texts, in bytes.
 const EVENT_BYTES: usize = 250;
-/// The number of topics that an event names.
+/// The maximum number of topics listed in an event.
 const MAX_TOPICS: usize = 5;
 
 /// The reason for the removal of a member without heartbeats.
@@ -33,7 +33,7 @@ pub(crate) const NOT_REVOKED: &str = "was removed: it did not revoke its partiti
 /// The reason for the new member id of a static member.
 pub(crate) const STATIC_MEMBER_RETURNED: &str = "returned as a static member, with a new member id";
 
-/// Stands for the member of an event that no member caused.
+/// The placeholder member for events that no member caused.
 pub(crate) const NO_MEMBER: [&str; 3] = [""; 3];
 
 /// The events of all groups of a coordinator.
@@ -89,8 +89,8 @@ impl Histories {
         }
     }
 
-    /// Returns the events of a group, oldest first. The first one says since when they are complete, unless the group has
-    /// [`MAX_EVENTS`] events.
+    /// Returns the events of a group, oldest first. Unless the group has reached [`MAX_EVENTS`], they are preceded by
+    /// an entry that marks the start of the recorded history.
     pub(crate) fn of(&self, group: &str) -> Vec<GroupEvent> {
         let numbers = self.groups.get(group);
         let events = numbers.into_iter().flatten().filter_map(|number| self.events.get(number));
@@ -117,7 +117,8 @@ fn size(group: &GroupId, event: &GroupEvent) -> usize {
     EVENT_BYTES + group.len() + texts.into_iter().chain(&event.topics).map(String::len).sum::<usize>()
 }
 
-/// Creates an event. `member` has the member id, the `client.id` and the address. The time follows with the decision.
+/// Creates an event. `member` holds the member id, the `client.id` and the address. The timestamp is set when the event
+/// is added to the history.
 pub(crate) fn event(member: [&str; 3], reason: &str) -> GroupEvent {
     let [member_id, client_id, client_host] = member.map(|text| cut(text, MAX_TEXT).to_owned());
     GroupEvent { member_id, client_id, client_host, reason: cut(reason, MAX_TEXT).to_owned(), ..GroupEvent::default() }
@@ -130,12 +131,12 @@ impl Decision {
     }
 }
 
-/// Adds the reason that a client gave to a text.
+/// Appends the client's reason, if any, to `text`.
 pub(crate) fn with_reason(text: &str, given: Option<&str>) -> String {
     given.map_or_else(|| text.to_owned(), |given| format!("{text}: {given}"))
 }
 
-/// Names the topics of a new subscription in an event: the first ones, and the number of others.
+/// Adds a new subscription's topics to an event: the first few by name, the rest as a count.
 pub(crate) fn with_topics<'a>(event: GroupEvent, topics: impl IntoIterator<Item = &'a TopicName>) -> GroupEvent {
     let mut topics = topics.into_iter();
     let names = topics.by_ref().take(MAX_TOPICS).map(|topic| cut(topic, MAX_TEXT).to_owned()).collect();

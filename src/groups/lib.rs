@@ -70,7 +70,7 @@ pub struct Groups {
     settings: Settings,
     cluster: Arc<ClusterView>,
     timers: Timers,
-    /// Classic groups that have members or wait for some. Any other classic group is only its record in [`State`].
+    /// Classic groups with members or pending members. Any other classic group exists only as its record in [`State`].
     classic_groups: BTreeMap<GroupId, Box<classic::ClassicGroup>>,
     consumer: consumer::SoftState,
     history: Histories,
@@ -165,7 +165,7 @@ impl Machine for Groups {
             Event::Expire => {
                 offsets::delete_orphaned_offsets(state, &self.cluster, &mut out);
                 self.consumer.retain_consumer_groups(state);
-                // While the clocks differ, rather expire too late than too early.
+                // Use the earlier of the two clocks: expiring late is safer than expiring early.
                 self.expire(state, at.wall.min(at.now), &mut out);
             }
         }
@@ -181,7 +181,8 @@ impl Machine for Groups {
     fn is_query(event: &Event) -> bool {
         let Event::Request { request, .. } = event else { return false };
         match request {
-            // Stable offsets: a commit of an open transaction counts as soon as it is written (KIP-447).
+            // A `require_stable` fetch is not a query: it must see transactional offsets as soon as they are written,
+            // even before they are replicated (KIP-447).
             Request::OffsetFetch(fetch) => !fetch.require_stable,
             Request::DescribeGroup(_)
             | Request::ListGroups(_)
@@ -191,9 +192,9 @@ impl Machine for Groups {
         }
     }
 
-    /// No response waits for records of an earlier coordinator: while the ISR is below its minimum, members have to keep
-    /// their partitions, and new consumers their offsets. If the records are lost, members join again, and the offsets
-    /// were never confirmed.
+    /// Responses never wait for an earlier coordinator's records to commit: even while the ISR is below its minimum,
+    /// members must keep their partitions and new consumers must be able to fetch offsets. Losing those records is
+    /// safe: members rejoin, and the offset commits were never acknowledged.
     fn record_scope(_: &Record) -> Scope {
         Scope::Independent
     }
@@ -237,7 +238,7 @@ fn scope_of(group: &str) -> Scope {
 }
 
 fn scope_of_offsets(group: &str) -> Scope {
-    const SEED: u64 = 1; // Another one than for members.
+    const SEED: u64 = 1; // Keeps the scope of a group's offsets distinct from the scope of its members.
     Scope::Part(XxHash3_64::oneshot_with_seed(SEED, group.as_bytes()))
 }
 

@@ -133,7 +133,7 @@ impl Offsets {
         CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
-            // Most offsets have no metadata, and need no allocation then.
+            // Avoid an allocation for empty metadata, the common case.
             metadata: if value.metadata.is_empty() { Arc::default() } else { value.metadata.as_str().into() },
             committed_at: value.commit_timestamp,
             expires_at: (value.expire_timestamp.0 != -1).then_some(value.expire_timestamp),
@@ -148,7 +148,7 @@ impl Offsets {
         }
     }
 
-    /// Removes the producer's transaction from those with an offset for the partition.
+    /// Removes the producer from the partition's entry in `open_transactions`.
     fn close(&mut self, producer: ProducerId, group: &str, topic: &str, partition: PartitionIndex) {
         let Some(mut producers) = take(&mut self.open_transactions, group, topic, partition) else { return };
         producers.remove_mut(&producer);
@@ -183,7 +183,7 @@ fn put_in<T: Clone>(topics: &mut ByTopic<T>, topic: &str, partition: PartitionIn
     topics.insert_mut(topic.into(), partitions);
 }
 
-/// Removes and returns a value, together with maps that become empty.
+/// Removes and returns a value, and prunes any maps that become empty.
 fn take<T: Clone>(
     all: &mut Map<GroupId, ByTopic<T>>,
     group: &str,

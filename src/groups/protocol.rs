@@ -30,21 +30,20 @@ schema! {
 }
 
 impl ConsumerProtocolSubscription {
-    /// Returns the topics of a subscription, which are at the same position in all versions; `None` if the bytes are no
-    /// subscription.
+    /// Returns the topics of a subscription, which are at the same position in all versions; `None` if it is malformed.
     pub(crate) fn topics_of(bytes: &Bytes) -> Option<Vec<TopicName>> {
         let mut bytes = bytes.clone();
-        bytes.try_get_i16().ok()?; // Any version.
+        bytes.try_get_i16().ok()?; // Skip the version.
         Some(Self::decode_body(&mut bytes, 0).ok()?.topics)
     }
 }
 
 impl ConsumerProtocolAssignment {
-    /// Returns the partitions of an assignment, which are at the same position in all versions; `None` if the bytes are no
-    /// assignment. A member without an assignment has no bytes.
+    /// Returns the partitions of an assignment, which are at the same position in all versions; `None` if the bytes are
+    /// malformed, or empty as they are for a member without an assignment.
     pub fn partitions_of(bytes: &Bytes) -> Option<Vec<TopicPartition>> {
         let mut bytes = bytes.clone();
-        bytes.try_get_i16().ok()?; // Any version.
+        bytes.try_get_i16().ok()?; // Skip the version.
         Some(Self::decode_body(&mut bytes, 0).ok()?.assigned_partitions)
     }
 }

@@ -12,7 +12,7 @@ use crate::records::*;
 /// A record that cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The key is missing, or too short for its type.
+    /// The key is missing, or too short to hold the record type.
     #[error("a record of __consumer_offsets has a key that is shorter than its type")]
     NoType,
     /// The key is malformed.
@@ -115,8 +115,8 @@ macro_rules! records {
                 self.encode(&mut out).map(|(key, value)| key.len() + value.map_or(0, <[u8]>::len))
             }
 
-            /// Decodes a record of a batch that is no control batch. Returns `None` for unknown types, which Kafka
-            /// skips too. The result does not reference the given memory.
+            /// Decodes a record of a non-control batch. Returns `None` for unknown types, which Kafka skips too. The
+            /// result does not borrow from `key` or `value`.
             pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, RecordError> {
                 let Some((kind, key)) = key.split_first_chunk::<2>() else { return Err(RecordError::NoType) };
                 let kind = i16::from_be_bytes(*kind);
@@ -206,7 +206,7 @@ impl Record {
     }
 }
 
-/// The encoded size that most records do not exceed, in bytes: a buffer of this size rarely grows.
+/// The initial buffer capacity, in bytes: enough for most encoded records.
 const SMALL: usize = 256;
 
 fn write_key(key: &impl Message, out: &mut BytesMut) -> Result<usize, EncodeError> {

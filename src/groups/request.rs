@@ -42,7 +42,8 @@ pub enum Request {
     ConsumerGroupHeartbeat(Box<ConsumerGroupHeartbeat>),
     /// ConsumerGroupDescribe (KIP-848), for one group id.
     ConsumerGroupDescribe(String),
-    /// The history of a group: why it rebalanced. A part of both descriptions, if the client requests it.
+    /// The history of a group: why it rebalanced. Added to DescribeGroups and ConsumerGroupDescribe responses on
+    /// request.
     GroupHistory(String),
 }
 

@@ -193,7 +193,7 @@ pub struct TopicErrors {
     pub partitions: Vec<(PartitionIndex, ErrorCode)>,
 }
 
-/// CommittedOffset offsets of one topic.
+/// Committed offsets of one topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchedTopic {
     /// Its name.

@@ -1,5 +1,5 @@
 //! Reverts members and timers when the offsets topic rejects records (`CoordinatorRuntime` reverts its snapshots, and
-//! repeats a deadline's work after 500 ms).
+//! retries a timer's operation after 500 ms).
 
 use std::collections::BTreeSet;
 
@@ -14,8 +14,8 @@ use crate::{Decision, Effect, Group, Groups, Record, State};
 const RETRY_MS: i64 = 500;
 
 impl Groups {
-    /// Reverts the soft state of the groups whose records were rejected to what the log contains. The returned effects
-    /// are responses to members that were parked in a group that no longer exists.
+    /// Resets the soft state of each group with rejected records, so that it matches the log again. Returns the
+    /// responses to the parked requests that fail as a result.
     pub(crate) fn revert_rejected(&mut self, state: &State, at: EventContext, rejected: &[Record]) -> Vec<Effect> {
         let mut out = Decision::new(at.wall);
         self.history.revert();
@@ -33,8 +33,8 @@ impl Groups {
 
     fn revert_group(&mut self, state: &State, at: EventContext, group: &str, out: &mut Decision) {
         let saved = state.groups.get_key_value(group);
-        // The group leader's assignment was rejected, and all members already know the generation: they join the next
-        // one.
+        // If the rejected record held the group leader's assignment, rebalance instead of reverting: the members
+        // already know the new generation.
         let generation = self
             .classic_group(group)
             .filter(|classic| classic.state == GroupState::Stable)

@@ -63,9 +63,9 @@ impl State {
         }
     }
 
-    /// Applies a record of a consumer group. Creates the group if there is none, or only a classic one: records of
-    /// offsets may come first, because compaction keeps the order of records but not that of a group. A tombstone
-    /// creates no group.
+    /// Applies a record of a consumer group. Unless it is a tombstone, the record creates the group if it is missing,
+    /// or replaces a classic group: after compaction, offset commits may precede the group's own records, and replaying
+    /// them creates a simple classic group.
     fn replay_consumer(&mut self, record: &Record) {
         let Some((id, tombstone)) = ConsumerGroup::of(record) else { return };
         if matches!(self.groups.get(id), Some(Group::Consumer(_))) {

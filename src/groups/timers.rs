@@ -9,7 +9,7 @@ use crate::{GroupId, MemberId};
 /// A timer of a group. Each is set at most once per group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// The rebalance timeout of a classic group in which members join.
+    /// The rebalance timeout for the join phase of a classic group.
     Join,
     /// The time for members of a classic group to send SyncGroup.
     Sync,
@@ -84,8 +84,8 @@ impl Timers {
         self.by_time.first().map(|(at, ..)| *at)
     }
 
-    /// Removes and returns the first timer that is due at `now`. The others stay due: a rejected write must concern one
-    /// group only.
+    /// Removes and returns the first timer that is due at `now`. Timers fire one per event, so that a rejected write
+    /// affects only one group.
     pub(crate) fn pop_due(&mut self, now: Timestamp) -> Option<(GroupId, Timer)> {
         if self.next()? > now {
             return None;

@@ -1,5 +1,5 @@
-//! Clocks (Kafka's `Time`): the wall clock for records, the monotonic clock for deadlines, and a steady clock between
-//! them. Each node has its own, see [`System`](crate::system::System).
+//! Clocks (Kafka's `Time`): the wall clock for records, the monotonic clock for deadlines, and a steady clock that
+//! tracks the wall clock without jumping. Each node has its own, see [`System`](crate::system::System).
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -26,8 +26,8 @@ pub fn uptime() -> Timestamp {
 }
 
 /// Returns the wall clock without its jumps: for deadlines of clients and brokers, which must not all expire because
-/// the clock was set or the machine was suspended. It advances with the monotonic clock, up to a tenth faster or slower
-/// while it differs from the wall clock.
+/// the clock was set or the machine was suspended. It advances with the monotonic clock, and slews towards the wall
+/// clock by running up to 10% faster or slower.
 pub fn steady() -> Timestamp {
     steady_and_wall().0
 }
@@ -84,7 +84,7 @@ impl Clocks {
         let (wall, uptime) = (self.wall(), self.uptime());
         let before = *reading.get_or_insert(SteadyReading { steady: wall, uptime });
         let advanced = before.advanced(wall, uptime);
-        // Intervals below 10 ms allow no correction in whole milliseconds: they are added up.
+        // Keep the previous reading until 10 ms have passed: for shorter intervals the 10% slew rounds to 0 ms.
         if advanced.uptime.ms_since(before.uptime) >= 10 {
             *reading = Some(advanced);
         }
@@ -136,12 +136,12 @@ impl Instant {
         self.0.saturating_duration_since(earlier.0)
     }
 
-    /// Returns this instant plus `ms` milliseconds, at most about thirty years.
+    /// Returns this instant plus `ms` milliseconds; the duration is capped at about thirty years.
     pub fn plus_ms(self, ms: u64) -> Self {
         self.plus(Duration::from_millis(ms))
     }
 
-    /// Returns this instant plus a duration, at most about thirty years.
+    /// Returns this instant plus a duration, which is capped at about thirty years.
     pub fn plus(self, duration: Duration) -> Self {
         const FAR: Duration = Duration::from_secs(86_400 * 365 * 30);
         Self(self.0 + duration.min(FAR))

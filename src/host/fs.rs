@@ -12,7 +12,7 @@ pub use dir::{
 };
 pub use file::File;
 
-/// Prefixes an error with the path; its kind stays.
+/// Prefixes the error message with the path, and preserves the error kind.
 fn with_path(path: &std::path::Path, error: std::io::Error) -> std::io::Error {
     std::io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
@@ -25,7 +25,7 @@ fn since_epoch(time: std::time::SystemTime) -> model::Timestamp {
 /// A change to the disk, as [`power`] records it.
 #[cfg_attr(not(feature = "power-cuts"), expect(dead_code, reason = "only tests look at changes"))]
 enum Change<'a> {
-    /// A directory exists, and its parents do.
+    /// A directory was created, with any missing parents.
     Directory(&'a std::path::Path),
     /// A file was opened, and created if it was missing.
     Open(&'a std::path::Path, &'a std::fs::File),

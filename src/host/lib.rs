@@ -1,8 +1,8 @@
 //! The operating system: sockets, files, clocks, randomness, tasks, signals and the terminal.
 //!
-//! All I/O goes through this crate, so that a simulated machine can replace its inside without changes to its callers.
-//! Types are concrete; there are no traits to implement. The crates that decide (`controller`, `groups`, `replication`)
-//! do not use it: they get the time and random values as arguments.
+//! All I/O goes through this crate, so that a simulated machine can replace the implementation without changes to its
+//! callers. Types are concrete; there are no traits to implement. The sans-I/O crates (`controller`, `groups`,
+//! `replication`) do not use it: they get the time and random values as arguments.
 
 pub mod clock;
 pub mod fs;

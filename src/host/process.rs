@@ -19,7 +19,7 @@ pub struct Usage {
     pub open_files: u64,
     /// The limit for open file descriptors.
     pub max_open_files: u64,
-    /// The start of the process.
+    /// The start time of the process.
     pub started: Timestamp,
     /// Bytes read from disks.
     pub disk_read_bytes: u64,
@@ -27,13 +27,13 @@ pub struct Usage {
     pub disk_write_bytes: u64,
 }
 
-/// Returns the present figures.
+/// Returns the current resource usage.
 pub fn usage() -> Usage {
     let read = |name: &str| std::fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
     let stat = read("stat");
-    // The name of the program, in parentheses, may have spaces.
+    // Split after the parenthesized program name, which may contain spaces.
     let fields: Vec<&str> = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').collect();
-    // `proc(5)` counts from 1 and includes the two fields before.
+    // `proc(5)` numbers the fields from 1, and the first two (pid and name) were stripped above.
     let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
     let ticks = |ticks: u64| Duration::from_millis(ticks * 1_000 / clock_ticks_per_second().max(1));
     let io = read("io");

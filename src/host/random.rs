@@ -9,8 +9,8 @@ use crate::system;
 
 /// Returns `N` random bytes, fit for secrets.
 ///
-/// Falls back to the clock and an address only if the system has no randomness at all; Linux always has once it has
-/// booted.
+/// Falls back to the clock and a memory address only if the system's random source fails, which does not happen on
+/// Linux after boot.
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut out = [0u8; N];
     fill(&mut out);

@@ -50,8 +50,8 @@ impl System {
         self.0.clocks.set_wall(time);
     }
 
-    /// Runs a future, and everything that it starts, on this system. Run all calls to a node on the node's system: what
-    /// a call does itself, it does on the caller's.
+    /// Runs a future, and everything that it starts, on this system. Wrap every call into a node this way, or the call
+    /// uses the caller's clocks and random numbers.
     pub fn run<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
         OnSystem { system: Some(self.clone()), future: Some(future) }
     }
@@ -60,7 +60,7 @@ impl System {
 /// Reads the system of the current task or call.
 pub(crate) fn current<T>(mut read: impl FnMut(&Parts) -> T) -> T {
     let simulated = CURRENT.try_with(|current| current.borrow().as_ref().map(|system| read(&system.0)));
-    // The thread-local value is gone while a thread ends.
+    // Also falls back to the operating system during thread exit, when the thread-local is already destroyed.
     simulated.ok().flatten().unwrap_or_else(|| read(&OPERATING_SYSTEM))
 }
 
@@ -86,7 +86,7 @@ pin_project! {
     /// A future with the system that it runs on.
     pub(crate) struct OnSystem<F> {
         system: Option<System>,
-        // `None` only while it is dropped.
+        // `None` only during `drop`.
         #[pin]
         future: Option<F>,
     }
@@ -110,8 +110,8 @@ impl<F: Future> Future for OnSystem<F> {
     }
 }
 
-/// Exchanges the thread's system for another, and back when it is dropped, also by a panic. Moves the reference instead
-/// of cloning it: the tasks of all threads would contend for its counter.
+/// A guard that swaps in another system for this thread, and swaps back on drop, even during a panic. Moves the `Arc`
+/// instead of cloning it, to avoid contention on the reference count.
 struct Entered<'a>(&'a mut Option<System>);
 
 impl<'a> Entered<'a> {
@@ -124,7 +124,7 @@ impl<'a> Entered<'a> {
 
 impl Entered<'_> {
     fn exchange(&mut self) {
-        // Without the thread-local value the thread is ending, and runs no more tasks.
+        // Fails only during thread exit, when no more tasks run on the thread.
         let _ = CURRENT.try_with(|current| mem::swap(&mut *current.borrow_mut(), self.0));
     }
 }

@@ -57,8 +57,8 @@ where
     tokio::task::spawn_blocking(system::inherit_call(call)).await
 }
 
-/// Runs a future on the runtime's blocking pool, to its end even if the caller stops waiting. Unlike a task, it need not be
-/// [`Send`]. An error means that it panicked or the runtime is shutting down.
+/// Runs a future on the runtime's blocking pool, to completion even if the caller stops waiting. Unlike a task, it need
+/// not be [`Send`]. An error means that it panicked or the runtime is shutting down.
 pub async fn detached<T, F, M>(make: M) -> Result<T, JoinError>
 where
     T: Send + 'static,

@@ -4,16 +4,16 @@ use std::io::{self, IsTerminal as _};
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
-/// Hides what is typed on the terminal of the standard input, until this is dropped. A signal that ends the process leaves
-/// the terminal as it is: catch it with [`Stop`](crate::signals::Stop).
+/// Disables terminal echo on standard input until dropped. If a signal kills the process, echo stays off: catch signals
+/// with [`Stop`](crate::signals::Stop).
 #[derive(Debug)]
 pub struct HiddenInput(Termios);
 
 impl HiddenInput {
-    /// Hides the input. Returns `None` if the standard input is no terminal.
+    /// Hides the input. Returns `None` if the standard input is not a terminal.
     ///
     /// # Errors
-    /// The terminal rejects it.
+    /// The terminal settings cannot be read or changed.
     pub fn start() -> io::Result<Option<Self>> {
         if !io::stdin().is_terminal() {
             return Ok(None);
@@ -22,7 +22,7 @@ impl HiddenInput {
         let mut hidden = before.clone();
         hidden.local_modes.remove(LocalModes::ECHO);
         hidden.local_modes.insert(LocalModes::ECHONL);
-        // Drops what was typed before, which is visible.
+        // `Flush` discards pending input, which has already been echoed.
         tcsetattr(io::stdin(), OptionalActions::Flush, &hidden)?;
         Ok(Some(Self(before)))
     }
@@ -30,7 +30,7 @@ impl HiddenInput {
 
 impl Drop for HiddenInput {
     fn drop(&mut self) {
-        // Without a terminal there is nothing to restore.
+        // Ignore errors: if the terminal is gone, there is nothing to restore.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
     }
 }

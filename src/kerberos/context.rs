@@ -29,7 +29,7 @@ impl Context {
         Ok(Self::Client(ClientCtx::new(Some(credential), target, flags, Some(GSS_MECH_KRB5))))
     }
 
-    /// Evaluates a token of the other side, and returns the next one for it, if there is any.
+    /// Processes a token from the peer, and returns the token to send back, if any.
     pub(crate) fn step(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, KerberosError> {
         let next = match self {
             Self::Server(context) => context.step(token, None)?,
@@ -45,7 +45,7 @@ impl Context {
         }
     }
 
-    /// Protects a message against changes.
+    /// Wraps a message with integrity protection.
     pub(crate) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, KerberosError> {
         let wrapped = match self {
             Self::Server(context) => context.wrap(false, message)?,

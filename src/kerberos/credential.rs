@@ -11,7 +11,7 @@ use security::KerberosLogin;
 
 use crate::KerberosError;
 
-/// The object id of names of principals (`GSS_KRB5_NT_PRINCIPAL_NAME`).
+/// The OID of the principal name type (`GSS_KRB5_NT_PRINCIPAL_NAME`).
 const PRINCIPAL_NAME: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
 /// The object id of Kerberos 5 (`gss_mech_krb5`).
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";

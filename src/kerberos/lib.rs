@@ -3,8 +3,8 @@
 //! - [`SaslServer`] evaluates the tokens of a client, and returns its principal.
 //! - [`SaslClient`] produces the tokens with which this node authenticates to another.
 //!
-//! The tickets are the business of MIT's C library, which reads `krb5.conf` and the keytab, and asks the KDC. So all calls
-//! may block. Without the feature `gssapi` every login fails: see [`IS_SUPPORTED`].
+//! MIT's C library handles the tickets. It reads `krb5.conf` and the keytab and contacts the KDC, so any call may
+//! block. Without the feature `gssapi` every login fails: see [`IS_SUPPORTED`].
 
 #[cfg(feature = "gssapi")]
 mod context;
@@ -34,7 +34,7 @@ pub async fn check_keytab(login: &KerberosLogin) -> Result<(), KerberosError> {
     checked.map_err(|error| KerberosError(error.to_string()))?
 }
 
-/// The reason for which a login fails. Clients must not read it.
+/// The reason a login failed. Never send it to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct KerberosError(String);

@@ -1,5 +1,5 @@
-//! The exchange of RFC 4752: tokens until the security context is established, then the server offers security layers,
-//! and the client chooses one. Kafka offers none but "no layer", since TLS encrypts.
+//! The RFC 4752 exchange: both sides send tokens until the security context is established, then the server offers
+//! security layers and the client chooses one. Kafka offers only "no security layer", and leaves encryption to TLS.
 
 use host::task::blocking;
 use security::KerberosLogin;
@@ -7,8 +7,8 @@ use security::KerberosLogin;
 use crate::KerberosError;
 use crate::context::Context;
 
-/// The bit of "no security layer", with which an offer and a choice begin. Three bytes with the largest size of a wrapped
-/// message follow, which is 0 without a layer.
+/// The message that offers or chooses "no security layer": a one-byte bit mask, then the maximum wrapped message size
+/// in three bytes, which is 0 without a layer.
 const NO_LAYER: [u8; 4] = [1, 0, 0, 0];
 
 /// The server's side of one authentication (`GssKrb5Server`).
@@ -20,7 +20,7 @@ pub struct SaslServer {
 enum ServerStep {
     /// Waits for the first token.
     Start,
-    /// Waits for a token of the context, or for the empty response to the last one.
+    /// Waits for the next context token, or for the client's empty response to the server's final token.
     Context(Context),
     /// Waits for the chosen layer.
     Layer(Context),
@@ -67,7 +67,7 @@ impl ServerStep {
             Self::Start => Context::accept(login)?,
             Self::Context(context) => context,
             Self::Layer(mut context) => {
-                // A name may follow, which is ignored as by Kafka: the ticket has it.
+                // An authorization id may follow. It is ignored, as in Kafka: the principal comes from the ticket.
                 if !has_no_layer(&context.unwrap(token)?) {
                     return Err(KerberosError("the client wants a security layer".to_owned()));
                 }

@@ -34,9 +34,9 @@ pub trait Machine {
 
     /// Reverts soft state after the log rejected records of the last decision.
     ///
-    /// `state` is the state without them, `rejected` the records that are not in the log. Timers that fired for them
-    /// are set again. The returned effects fail like those of the decision itself: they belong to requests that were
-    /// parked in soft state that no longer exists.
+    /// `rejected` holds the records that were not appended, and `state` is the state without them. Re-arm any timers
+    /// that produced them. Return the effects of requests that were parked in the reverted soft state: the caller fails
+    /// them along with the decision's own effects.
     fn on_append_rejected(
         &mut self,
         state: &Self::State,
@@ -116,7 +116,7 @@ pub enum Scope {
     All,
     /// One part, identified by a hash. Parts whose hashes collide wait for each other needlessly, which is harmless.
     Part(u64),
-    /// No part that a response to another request could depend on.
+    /// No other response depends on this decision.
     Independent,
 }
 

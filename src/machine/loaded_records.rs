@@ -6,8 +6,8 @@ use model::Offset;
 
 use crate::Scope;
 
-/// Loaded records that may not be committed. They are in the state for good, since a leader never truncates its log;
-/// but until they are committed, they may be lost if the leader fails.
+/// Loaded records that may be uncommitted. This leader never reverts them, since a leader never truncates its log, but
+/// they can still be lost if it fails before they are committed.
 #[derive(Default)]
 pub(crate) struct LoadedRecords {
     /// The parts of the state that they changed; empty once all are committed.

@@ -60,12 +60,12 @@ pub struct Append<R> {
     pub atomic: bool,
 }
 
-/// An append of which the log did not take all records.
+/// An append that the log rejected in whole or in part.
 #[derive(Debug, PartialEq)]
 pub struct RejectedAppend<E> {
     /// The number of leading records that are in the log; 0 if the batch is atomic.
     pub written: usize,
-    /// The reason why the others are not.
+    /// The reason why the remaining records were rejected.
     pub error: E,
 }
 
@@ -242,9 +242,9 @@ impl<M: Machine> Shard<M> {
         effects_of(std::mem::replace(&mut self.parked, later))
     }
 
-    /// Returns the responses that were parked at `until` or earlier, as far as `is_response` returns true for them. The
-    /// caller turns them into errors, because it is unknown when the records will be committed, or whether they will
-    /// be. The decisions stand, and their other effects still wait for the commit.
+    /// Returns the responses (the effects that match `is_response`) that were parked at or before `until`. The caller
+    /// turns them into errors, because the records may be committed later or never. The decisions are not reverted, and
+    /// their other effects still wait for the commit.
     pub fn on_timeout(&mut self, until: Timestamp, is_response: impl Fn(&M::Effect) -> bool) -> Vec<M::Effect> {
         let mut late = Vec::new();
         self.parked.retain(|_, parked| {
@@ -319,7 +319,7 @@ impl<M: Machine> Shard<M> {
         &self.machine
     }
 
-    /// The machine, for changes that are no events.
+    /// The machine, for changing its soft state outside of an event.
     pub fn machine_mut(&mut self) -> &mut M {
         &mut self.machine
     }

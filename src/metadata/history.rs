@@ -15,7 +15,7 @@ use crate::{Image, Partition, Record};
 
 /// The number of changes that are kept.
 const MAX_CHANGES: usize = 2_000;
-/// The number of partitions of a change that are listed.
+/// The maximum number of partitions listed per change.
 const MAX_LISTED: usize = 20;
 /// Changes with the same cause within this time are merged, in milliseconds: each leader reports its ISRs separately.
 const MERGED_MS: i64 = 1_000;
@@ -62,7 +62,7 @@ pub struct Change {
     pub cause: Cause,
     /// The number of changed partitions; 0 if only a node changed.
     pub partitions: usize,
-    /// The first of them.
+    /// The first changed partitions, up to a fixed limit.
     pub listed: Vec<ChangedPartition>,
 }
 
@@ -92,7 +92,7 @@ pub struct History {
     brokers: BTreeMap<NodeId, Cause>,
 }
 
-/// The cause of a change, as far as a record has it.
+/// The cause of a change, as far as a single record reveals it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Reason {
     /// The record alone determines the cause.
@@ -109,7 +109,7 @@ impl History {
         self.changes.iter().rev()
     }
 
-    /// Adds what `record` changes in `before`.
+    /// Adds the changes that `record` makes to the image `before`.
     pub fn replay(&mut self, before: &Image, record: &Record) {
         match record {
             Record::Partition(record) => {
@@ -136,7 +136,7 @@ impl History {
         self.push(Change { time, cause: Cause::ActiveController(controller, epoch), partitions: 0, listed: vec![] });
     }
 
-    /// Ends a batch of this time.
+    /// Ends the current batch; `time` is its timestamp.
     pub fn end_batch(&mut self, time: Timestamp) {
         let mut by_cause: BTreeMap<Cause, (usize, Vec<ChangedPartition>)> = BTreeMap::new();
         for cause in self.brokers.values() {

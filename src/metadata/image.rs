@@ -18,7 +18,7 @@ pub use topics::{Partition, Topic};
 
 /// The metadata of a cluster. Clones are cheap and share their entries.
 ///
-/// Nothing in the records is lost: [`Image::to_records`] returns it again.
+/// The image is lossless: [`Image::to_records`] returns records that rebuild it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
     /// The level of each feature that is not 0.

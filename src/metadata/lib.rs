@@ -2,7 +2,7 @@
 //!
 //! - [`Record::decode`] and [`Record::encode`] convert records from and to the bytes in `__cluster_metadata`
 //!   (`MetadataRecordSerde`).
-//! - [`Image::replay`] applies one record after the other. Show others [`Image::visible`] only, which excludes open
+//! - [`Image::replay`] applies records one at a time. Publish only [`Image::visible`], which excludes open
 //!   metadata transactions.
 //! - [`Delta::between`] compares two images (`MetadataDelta`), and [`Delta::replay`] finds the same changes record by
 //!   record.

@@ -29,7 +29,7 @@ macro_rules! codes {
                 match self { $( Self::$variant => $text, )* }
             }
 
-            /// Returns true if an ACL may have it, not only a filter.
+            /// Returns true if this value is valid in an ACL, as opposed to only in a filter.
             pub const fn is_concrete(self) -> bool {
                 !matches!(self, Self::Unknown | Self::Any)
             }
@@ -60,7 +60,7 @@ codes! {
 }
 
 codes! {
-    /// The relation between the name in an ACL, or in a filter, and those of resources (KIP-290).
+    /// How the name in an ACL or filter is matched against resource names (KIP-290).
     PatternType {
         /// An unknown number.
         Unknown = 0, "UNKNOWN";
@@ -70,7 +70,7 @@ codes! {
         Match = 2, "MATCH";
         /// The resource with this name; all resources if it is `*`.
         Literal = 3, "LITERAL";
-        /// All resources whose names start with it.
+        /// All resources whose names start with this prefix.
         Prefixed = 4, "PREFIXED";
     }
 }
@@ -129,7 +129,7 @@ codes! {
 
 /// The name of the cluster resource.
 pub const CLUSTER: &str = "kafka-cluster";
-/// The name, principal or host that stands for all.
+/// The wildcard that matches any name, principal or host.
 pub const WILDCARD: &str = "*";
 
 impl ResourceType {
@@ -170,9 +170,9 @@ impl ResourceType {
 pub struct Acl {
     /// The type of the resources.
     pub resource_type: ResourceType,
-    /// Their name, or its prefix.
+    /// The resource name, or name prefix.
     pub resource_name: String,
-    /// The relation between this name and those of resources.
+    /// How `resource_name` is matched against resource names.
     pub pattern_type: PatternType,
     /// The principal, as `Type:Name`; all users if it is `User:*`.
     pub principal: String,
@@ -228,7 +228,7 @@ pub struct AclFilter {
     pub resource_type: ResourceType,
     /// The name of a resource.
     pub resource_name: Option<String>,
-    /// The relation between this name and those in ACLs.
+    /// How `resource_name` is matched against the names in ACLs.
     pub pattern_type: PatternType,
     /// The principal, as `Type:Name`.
     pub principal: Option<String>,

@@ -35,7 +35,7 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
     ::crc32c::crc32c(bytes)
 }
 
-/// Returns the checksum of bytes that are read in pieces: `crc` is that of the pieces before, 0 at first.
+/// Computes a checksum incrementally: `crc` is the checksum of the previous pieces, or 0 for the first piece.
 pub fn crc32c_append(crc: u32, piece: &[u8]) -> u32 {
     ::crc32c::crc32c_append(crc, piece)
 }

@@ -20,8 +20,7 @@ impl Uuid {
     pub const ZERO: Self = Self(uuid::Uuid::nil());
     /// The metadata topic's id.
     pub const METADATA_TOPIC: Self = Self(uuid::Uuid::from_u128(1));
-    /// The directory of a replica on a broker that does not report directories (KIP-858; `DirectoryId`, as are the next
-    /// two).
+    /// The directory of a replica on a broker that does not report directories (KIP-858, `DirectoryId.MIGRATING`).
     pub const MIGRATING_DIR: Self = Self(uuid::Uuid::from_u128(0));
     /// The directory of a replica that is not assigned to one yet.
     pub const UNASSIGNED_DIR: Self = Self(uuid::Uuid::from_u128(1));

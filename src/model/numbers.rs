@@ -47,7 +47,7 @@ numbers! {
 }
 
 impl Offset {
-    /// The value for "none".
+    /// The sentinel for "no offset".
     pub const NONE: Self = Self(-1);
 
     /// Returns this offset plus `records`.
@@ -57,12 +57,12 @@ impl Offset {
 }
 
 impl LeaderEpoch {
-    /// The value for "none".
+    /// The sentinel for "no leader epoch".
     pub const NONE: Self = Self(-1);
 }
 
 impl NodeId {
-    /// The value for "none", as in a partition without a leader.
+    /// The sentinel for "no node", as in a partition without a leader.
     pub const NONE: Self = Self(-1);
 }
 
@@ -113,7 +113,7 @@ impl Sequence {
 }
 
 impl Timestamp {
-    /// The value for "none".
+    /// The sentinel for "no timestamp".
     pub const NONE: Self = Self(-1);
 
     /// Returns this timestamp plus `ms` milliseconds, saturating.

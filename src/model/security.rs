@@ -68,7 +68,7 @@ impl KafkaPrincipal {
         Self { principal_type: "User".into(), name: name.into() }
     }
 
-    /// Reads a principal in the form of its `Display`. Without a type it is a user.
+    /// Parses `Type:Name`. The type defaults to `User`.
     pub fn parse(text: &str) -> Self {
         let (principal_type, name) = text.split_once(':').unwrap_or(("User", text));
         Self { principal_type: principal_type.into(), name: name.into() }

@@ -1,6 +1,6 @@
-//! Texts of clients.
+//! Helpers for client-supplied strings.
 
-/// Cuts a text to `max` bytes or a little less, between two characters.
+/// Truncates a string to at most `max` bytes, at a character boundary.
 pub fn cut(text: &str, max: usize) -> &str {
     text.get(..text.floor_char_boundary(max)).unwrap_or(text)
 }

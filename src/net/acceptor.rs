@@ -26,13 +26,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// A bound listener, and the connections whose handshake is in progress.
 pub(crate) struct Acceptor {
     name: Arc<str>,
-    /// True unless it is the inter-broker listener beside others: its connections may be closed in favour of that one.
+    /// True if this listener's connections may be evicted to make room for inter-broker connections. False for the
+    /// protected (inter-broker) listener.
     is_evictable: bool,
     listener: Listener,
     channel_builder: ChannelBuilder,
-    /// Each returns `None` if it failed or took too long.
+    /// Handshakes in progress. Each returns `None` if it failed or timed out.
     handshakes: JoinSet<Option<Transport>>,
-    /// The end of a pause, because of the rate of new connections.
+    /// The time until which accepting is paused by the connection rate limit.
     paused_until: Option<Instant>,
 }
 
@@ -91,7 +92,8 @@ impl Acceptor {
         }
     }
 
-    /// Counts a new connection towards the rates, and starts its handshake. Returns a connection without a handshake.
+    /// Counts a new connection towards the rates, and starts its handshake. Returns the connection at once if it needs
+    /// no handshake.
     async fn accepted(&mut self, stream: Stream, registry: &Registry) -> Option<Transport> {
         let limits = registry.limits.load_full();
         let ip = stream.peer_addr().ip();
@@ -99,7 +101,7 @@ impl Acceptor {
             Admission::Serve(pause) => self.paused_until = (!pause.is_zero()).then(|| monotonic().plus(pause)),
             Admission::Reject(delay) => {
                 tracing::debug!(listener = %self.name, %ip, "connection rejected: connection_creation_rate is exceeded");
-                // The client would connect again at once, so it is held; but not if others need the place.
+                // Delay the close, or the client would reconnect at once. Skip the delay if handshake slots are scarce.
                 if self.handshakes.len() < limits.max_handshakes / 2 {
                     self.handshakes.spawn(async move {
                         host::task::sleep(delay).await;

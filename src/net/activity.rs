@@ -1,4 +1,4 @@
-//! Inactivity and slowness of a connection, in coarse time: no clock is read and no timer is set per request.
+//! Detects idle and slow connections with a coarse clock: no clock is read and no timer is set per request.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
@@ -9,11 +9,11 @@ use crate::Limits;
 #[derive(Debug)]
 pub(crate) struct Activity {
     last_byte: AtomicU64,
-    /// Start of the interval over which the incomplete frame is measured: its first wait for bytes, then each
-    /// evaluation. 0 if no frame is incomplete.
+    /// Start of the window over which the incomplete frame's transfer rate is measured: set at the first wait for
+    /// bytes, and reset at each evaluation. 0 if no frame is incomplete.
     frame_since: AtomicU64,
     frame_received: AtomicU64,
-    /// Bytes of the frame received at the start of that interval.
+    /// Bytes of the frame received at the start of that window.
     watched_from: AtomicU64,
     /// Result of the last evaluation.
     frame_slow: AtomicBool,
@@ -65,8 +65,8 @@ impl Activity {
         }
     }
 
-    /// Stops the frame's time while it waits for the server's memory, not for its client. Returns its age for
-    /// [`Self::resume`].
+    /// Pauses the rate measurement while the frame waits for memory rather than for the client. Returns the elapsed
+    /// time for [`Self::resume`].
     pub(crate) fn pause(&self, now: u64) -> Option<u64> {
         let since = self.frame_since.swap(0, Relaxed);
         (since != 0).then(|| now.saturating_sub(since))
@@ -87,7 +87,8 @@ impl Activity {
         }
     }
 
-    /// Returns whether `connections.max.idle.ms` has passed without a transfer, and the client is the one to act.
+    /// Returns whether `connections.max.idle.ms` has passed without a transfer, and the server is waiting for the
+    /// client.
     pub(crate) fn is_idle(&self, now: u64, waits_for_server: bool, limits: &Limits) -> bool {
         let Ok(most) = u64::try_from(limits.connections_max_idle_ms) else { return false };
         let waits_for_client =

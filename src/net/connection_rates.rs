@@ -26,7 +26,7 @@ struct Rates {
     ip_limits: Arc<quotas::Limits>,
 }
 
-/// The result of accepting a connection. Times are at most those of one sample.
+/// The result of accepting a connection. Delays are capped at the length of one quota sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
     /// Serve the connection, and accept no other on this listener for this time, which may be zero.

@@ -14,7 +14,7 @@ pub struct Frame {
     /// Header and body. A small frame shares its read buffer with its neighbours.
     pub bytes: Bytes,
     /// The allocation of these bytes from the `MemoryPool`. Drop it together with the bytes, not before. (Empty for a
-    /// large frame: its bytes hold the allocation.)
+    /// large frame: there, `bytes` owns the allocation.)
     pub permit: Permit,
 }
 
@@ -54,7 +54,7 @@ impl LargeFrame {
     }
 
     /// Grows the buffer. A client that has already sent a frame of `largest_received` bytes gets a buffer of that size
-    /// at once; for others it doubles.
+    /// at once; otherwise the buffer doubles.
     pub(crate) async fn grow(&mut self, largest_received: usize) {
         let capacity = self.bytes.capacity();
         let needed = self.len.min(largest_received.max(INITIAL_LARGE_BUFFER).max(capacity * 2));

@@ -1,4 +1,4 @@
-//! Every limit on clients. Fields that correspond to a key of Kafka's configuration have its name.
+//! Every limit on clients. Fields are named after their Kafka configuration key, if there is one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 /// Limits that may change while the server runs: newly stored ones apply at once.
 pub type SharedLimits = Arc<ArcSwap<Limits>>;
 
-/// Largest frame that shares read buffers and the part of the memory that large frames cannot take.
+/// Maximum size of a small frame. Small frames share read buffers, and have memory reserved for them.
 pub(crate) const SMALL_FRAME: usize = 64 << 10;
 /// Size of the first read on a connection that was idle.
 pub(crate) const FIRST_READ: usize = 16 << 10;
@@ -21,9 +21,9 @@ pub(crate) const INITIAL_LARGE_BUFFER: usize = 128 << 10;
 pub(crate) const INLINE_FILE: u32 = 16 << 10;
 /// Part of a file chunk that is in memory at a time where `sendfile` cannot be used.
 pub(crate) const COPIED_FILE: u32 = 64 << 10;
-/// Interval of the search for idle and stalled connections. They are closed up to this much late.
+/// Interval between checks for idle and stalled connections, and thus the maximum delay in closing them.
 pub(crate) const TICK_MS: u64 = 500;
-/// Memory for requests where `queued.max.request.bytes` sets none (Kafka has no limit then).
+/// Memory for requests if `queued.max.request.bytes` is not set (Kafka has no limit then).
 const DEFAULT_REQUEST_BYTES: u64 = 256 << 20;
 
 /// Limits on connections, requests and responses.
@@ -48,14 +48,14 @@ pub struct Limits {
     pub max_connection_creation_rate: u32,
     /// `listener.name.NAME.max.connection.creation.rate`, by listener.
     pub max_connection_creation_rate_per_listener: BTreeMap<String, u32>,
-    /// The quotas `connection_creation_rate` of client addresses, as quotas for client ids (KIP-612).
+    /// The per-IP `connection_creation_rate` quotas (KIP-612), stored with the address in place of the client id.
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
     /// The samples over which these rates are measured.
     pub connection_rate_window: quotas::Window,
-    /// Connections of a listener whose handshake (TLS) is in progress. They do not count as connected. At the limit the
+    /// Maximum number of TLS handshakes in progress per listener. They do not count as connected. At the limit the
     /// listener accepts none until a handshake ends.
     pub max_handshakes: usize,
-    /// Maximum duration of a handshake. It is a tenth of this for those that begin while more than half of
+    /// Maximum duration of a handshake. Cut to a tenth for handshakes that begin while more than half of
     /// `max_handshakes` are in progress, so that silent clients cannot keep others from connecting.
     pub handshake_ms: u64,
     /// Maximum time from the connection of a client until it is authenticated, on listeners with SASL.
@@ -73,8 +73,8 @@ pub struct Limits {
     pub response_bytes: u64,
     /// Maximum time for which a client may accept no response bytes while `response_bytes` is exceeded.
     pub write_stall_ms: u64,
-    /// Interval over which the transfer rate of an incomplete frame is measured. Slow ones are closed while the memory
-    /// for requests is used up.
+    /// Interval over which the transfer rate of an incomplete frame is measured. Connections with slow frames are
+    /// closed while the memory for requests is used up.
     pub frame_grace_ms: u64,
     /// Minimum transfer rate of an incomplete frame, in bytes per second.
     pub frame_bytes_per_second: u64,
@@ -109,7 +109,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns these limits, ready to be changed while in use.
+    /// Wraps these limits so that they can be swapped at runtime.
     pub fn shared(self) -> SharedLimits {
         Arc::new(ArcSwap::from_pointee(self))
     }

@@ -47,7 +47,7 @@ impl MemoryPool {
 
     fn release(&self, bytes: u64) {
         self.used.fetch_sub(bytes, Ordering::AcqRel);
-        // Sequentially consistent with the number of waiting allocations, so that none of them misses the notification.
+        // Orders the release before the check for waiters, so that no waiter misses the notification.
         std::sync::atomic::fence(Ordering::SeqCst);
         if self.waiting.load(Ordering::Relaxed) > 0 {
             self.freed.notify_waiters();

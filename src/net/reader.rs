@@ -31,9 +31,9 @@ pub(crate) struct Reader<S: Service> {
     buffer: BytesMut,
     /// Buffer size for the next read of an idle connection.
     read_size: usize,
-    /// Largest complete frame so far: the client is trusted to send as much as it announces.
+    /// Largest complete frame so far: up to this size, a frame's buffer is allocated up front.
     largest: usize,
-    /// The client must be authenticated by then; `None` if it is, or need not be.
+    /// The deadline for authentication; `None` if no authentication is pending.
     login_deadline: Option<Instant>,
     /// True if pending responses are still sent after reading has ended.
     drains_responses: bool,
@@ -68,8 +68,8 @@ impl<S: Service> Reader<S> {
     /// Reads until the end of the connection.
     pub(crate) async fn run(mut self) {
         loop {
-            // A task that has used up its budget gets `Pending` from reads, whatever has arrived, until it yields.
-            // Waiting for the socket to become readable does not yield.
+            // Yield if the task's cooperative budget is used up: until it yields, reads return `Pending` even if data
+            // has arrived. Waiting for the socket to become readable does not yield.
             host::task::consume_budget().await;
             // An idle connection waits here, without a buffer or a handler's future.
             if self.buffer.is_empty() {
@@ -93,7 +93,7 @@ impl<S: Service> Reader<S> {
         }
     }
 
-    /// Returns until when the client must be authenticated, also again; `None` if it is, or need not be.
+    /// Returns the deadline for authentication or re-authentication; `None` if neither is pending.
     fn login_deadline(&mut self) -> Option<Instant> {
         let is_expected = self.service.request_max_bytes(&self.connection).is_some();
         let new = || monotonic().plus_ms(self.shared.registry.limits.load().login_ms);
@@ -101,7 +101,7 @@ impl<S: Service> Reader<S> {
         self.login_deadline
     }
 
-    /// Handles requests until no byte is left, not even of an incomplete frame, or the connection is muted.
+    /// Handles requests until the buffer is empty or the connection is muted.
     async fn while_busy(&mut self) -> Step {
         loop {
             self.fill().await?;
@@ -119,7 +119,7 @@ impl<S: Service> Reader<S> {
                 return Continue(());
             }
             if self.shared.responses.muted_until().is_some() {
-                // Keeps only what has arrived of an incomplete frame, and does not measure its transfer rate.
+                // While muted, shrink the buffer to the bytes received, and stop measuring the transfer rate.
                 self.buffer = BytesMut::from(&self.buffer[..]);
                 self.shared.activity.frame_completed();
                 self.shared.set_partial_bytes(self.buffer.len() as u64);
@@ -239,8 +239,8 @@ impl<S: Service> Reader<S> {
         }
         self.shared.activity.frame_completed();
         self.largest = self.largest.max(len);
-        // More frames of this size may follow, and the part of them that a read puts into the shared buffer must be
-        // copied.
+        // Keep the next read small: more large frames may follow, and any of their bytes that land in the shared buffer
+        // must be copied.
         self.read_size = MIN_READ;
         let arrived = self.arrived();
         self.hand_over(frame.finish(), arrived).await
@@ -340,7 +340,8 @@ async fn unless_stopped(shared: &Shared, event: impl Future<Output = ()>) -> Ste
     .await
 }
 
-/// Returns the buffer size for the next read of an idle connection, after one of `size` brought `read` bytes.
+/// Returns the buffer size for the next read of an idle connection, given that the last read into a buffer of `size`
+/// returned `read` bytes.
 fn next_read_size(size: usize, read: usize) -> usize {
     if read >= size {
         (size * 2).min(SMALL_FRAME)

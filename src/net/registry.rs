@@ -28,7 +28,7 @@ pub(crate) struct Registry {
     pub(crate) buffer_pool: Arc<BufferPool>,
     /// Memory held by incomplete small frames.
     pub(crate) partial_bytes: AtomicU64,
-    /// Above this many bytes of it, slow connections are closed.
+    /// Limit for `partial_bytes`, above which slow connections are closed.
     max_partial_bytes: u64,
     /// Unsent responses in memory.
     pub(crate) response_bytes: Arc<AtomicU64>,
@@ -99,14 +99,14 @@ impl Registry {
         })
     }
 
-    /// Returns the coarse clock: milliseconds, from 1 on.
+    /// Returns the coarse clock: milliseconds, starting at 1.
     pub(crate) fn now(&self) -> u64 {
         self.now.load(Relaxed)
     }
 
     /// Counts a new connection; `None` if its address has reached `max.connections.per.ip`.
     pub(crate) fn admit(&self, ip: IpAddr, listener: &Arc<str>, is_evictable: bool) -> Option<Slot> {
-        // An IPv4 client of a dual-stack socket is the same client.
+        // Count an IPv4-mapped address from a dual-stack socket as the plain IPv4 address.
         let ip = ip.to_canonical();
         let max_connections = self.limits.load().for_ip(&ip);
         let mut inner = self.inner.lock();

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::timer::Timer;
 use crate::{Chunk, Limits, Response};
 
-/// Response bytes that the writer takes at once, if as many are ready.
+/// Response bytes that the writer takes at once, if that many are ready.
 const BATCH_BYTES: u64 = 256 << 10;
 
 /// The responses between a connection's reader and its writer.
@@ -106,7 +106,8 @@ impl ResponseQueue {
         Self { state: Mutex::default(), total_bytes }
     }
 
-    /// Waits, for the reader, until another request may be handled; false if none may be any more.
+    /// Polled by the reader: waits until another request may be handled. Returns false if the connection takes no more
+    /// requests.
     pub(crate) fn poll_slot(&self, cx: &mut Context<'_>, limits: &Limits) -> Poll<bool> {
         let mut state = self.state.lock();
         if state.phase != Phase::Open {
@@ -122,7 +123,7 @@ impl ResponseQueue {
         Poll::Pending
     }
 
-    /// Waits, for the reader, until the connection is no longer open.
+    /// Polled by the reader: waits until the connection is no longer open.
     pub(crate) fn poll_stopped(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.state.lock();
         if state.phase != Phase::Open {
@@ -153,7 +154,7 @@ impl ResponseQueue {
         let bytes = in_memory(&response);
         self.total_bytes.fetch_add(bytes, Relaxed);
         if let Response::Throttled(_, time) = &response {
-            // At once, so that the reader does not continue before the writer has taken the response.
+            // Mute now, or the reader would keep reading requests until the writer takes this response.
             self.state.lock().mute(*time);
         }
         if let Some(timer) = &timer {
@@ -189,7 +190,7 @@ impl ResponseQueue {
         wake(writer);
     }
 
-    /// Waits, for the writer, for responses whose turn it is, and takes as many as may be sent together.
+    /// Polled by the writer: waits for the next responses in request order, and takes as many as may be sent together.
     pub(crate) fn poll_next(&self, cx: &mut Context<'_>, batch: &mut Batch) -> Poll<Next> {
         let mut guard = self.state.lock();
         let state = &mut *guard;
@@ -241,7 +242,7 @@ impl ResponseQueue {
         Poll::Pending
     }
 
-    /// Waits, for the writer, until the connection is closed. It does so during a write.
+    /// Polled by the writer during a write: waits until the connection is closed.
     pub(crate) fn poll_closed(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.state.lock();
         if state.phase == Phase::Closed {

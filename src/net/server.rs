@@ -25,8 +25,8 @@ pub struct ListenerSpec {
     pub address: SocketAddr,
     /// Its certificate, if its security protocol is SSL or SASL_SSL.
     pub tls: Option<ServerTls>,
-    /// True if it is the inter-broker listener beside others (Kafka's protected listener): `max.connections` does not
-    /// block it.
+    /// True for the inter-broker listener if there are other listeners too (Kafka's protected listener). It is exempt
+    /// from `max.connections`.
     pub is_protected: bool,
 }
 

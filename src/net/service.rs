@@ -28,7 +28,7 @@ pub trait Service: Send + Sync + 'static {
         false
     }
 
-    /// Returns where the times of the last request are recorded; `None` if they are not.
+    /// Returns the histograms for the times of the last request; `None` if they are not measured.
     fn request_times(&self, _connection: &Self::Connection) -> Option<Arc<RequestTimes>> {
         None
     }
@@ -51,7 +51,7 @@ pub struct PeerInfo {
     pub peer: SocketAddr,
     /// The server's address.
     pub local: SocketAddr,
-    /// The client's certificate in DER, if it has shown one.
+    /// The client's certificate in DER, if it presented one.
     pub certificate: Option<Vec<u8>>,
     /// The number of the connection, unique within this process.
     pub number: u64,

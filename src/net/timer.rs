@@ -1,4 +1,4 @@
-//! Measures the parts of the time that a request takes (`RequestChannel.Request.updateRequestMetrics`).
+//! Measures the time that a request spends in each stage (`RequestChannel.Request.updateRequestMetrics`).
 
 use std::sync::Arc;
 use std::time::Duration;

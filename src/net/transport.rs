@@ -32,7 +32,7 @@ pub(crate) enum ChannelBuilder {
 pub(crate) struct Transport {
     pub(crate) peer: SocketAddr,
     pub(crate) local: SocketAddr,
-    /// The client's certificate in DER, if it has shown one.
+    /// The client's certificate in DER, if it presented one.
     pub(crate) certificate: Option<Vec<u8>>,
     pub(crate) read: ReadHalf,
     pub(crate) write: WriteHalf,
@@ -107,7 +107,7 @@ impl ReadHalf {
         with_half!(self, half => half.readable().await)
     }
 
-    /// Waits until the client has closed the connection or its sending half, also while bytes are unread. Completes
+    /// Waits until the client has closed the connection or its sending half, even while bytes are unread. Completes
     /// only on Linux. Cancel-safe.
     pub(crate) async fn closed(&self) {
         with_half!(self, half => half.closed().await)
@@ -121,8 +121,8 @@ impl ReadHalf {
 }
 
 impl WriteHalf {
-    /// Writes some of the bytes and returns how many. They have reached the socket then: the transport keeps none of
-    /// them. `more` announces that other bytes follow at once. After a cancelled call the connection must be closed.
+    /// Writes some of the bytes and returns how many. On return they have reached the socket: the transport buffers
+    /// nothing. `more` announces that other bytes follow at once. After a cancelled call the connection must be closed.
     pub(crate) async fn write_vectored(&self, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
         match self {
             Self::Plaintext(half) => half.write_vectored(slices, more).await,

@@ -1,4 +1,4 @@
-//! The writing task of a connection: sends the responses whose turn it is, as many as possible at once.
+//! The writing task of a connection: sends responses in request order, as many as possible at once.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
@@ -18,7 +18,7 @@ use crate::transport::WriteHalf;
 
 /// Maximum number of chunks in one system call.
 const MAX_SLICES: usize = 64;
-/// Read-ahead of a file chunk: a thread of its own waits for the disk if this part is not cached.
+/// Read-ahead of a file chunk: if this range is not in the page cache, another thread loads it.
 const READ_AHEAD: u64 = 512 << 10;
 
 /// Writes one connection.

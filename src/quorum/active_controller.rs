@@ -33,7 +33,8 @@ pub(crate) type PendingWrite =
 
 /// Size in bytes at which a proposal is closed: several small entries reach the other voters sooner than a large one.
 const PROPOSAL_BYTES: usize = 256 * 1024;
-/// Maximum number of uncommitted proposals. Events that come meanwhile share the next proposal, and its flush.
+/// Maximum number of proposals in flight. Events that arrive at the limit are batched into the next proposal and share
+/// one flush.
 const MAX_IN_FLIGHT: usize = 2;
 
 /// The state of the active controller in one leader epoch.
@@ -142,7 +143,7 @@ impl ActiveController {
     fn respond(&mut self, effects: Vec<Effect>) {
         for Effect::Reply { to, body } in effects {
             if let Some(reply) = self.pending.remove(&to.0) {
-                // The caller may have stopped waiting; the event counts all the same.
+                // The caller may have stopped waiting; the event still takes effect.
                 let _ = reply.send(Ok(body));
             }
         }

@@ -72,7 +72,7 @@ impl Snapshots {
         }
     }
 
-    /// Removes the snapshots before one that replaced the log.
+    /// Removes the snapshots older than `id`, the snapshot that replaced the log.
     pub(crate) fn remove_before(&mut self, dir: &Path, id: SnapshotId) -> io::Result<()> {
         for old in self.ids.extract_if(.., |old| *old < id) {
             snapshot::remove(dir, old)?;
@@ -80,7 +80,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Removes all snapshots but one that replaced the log.
+    /// Removes all snapshots except `id`, the snapshot that replaced the log.
     pub(crate) fn remove_others(&mut self, dir: &Path, id: SnapshotId) -> io::Result<()> {
         for other in self.ids.extract_if(.., |other| *other != id) {
             snapshot::remove(dir, other)?;
@@ -88,8 +88,8 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Removes the oldest snapshots, and the log before the next one, while they take more than
-    /// `metadata.max.retention.bytes` or are older than `metadata.max.retention.ms`. The latest snapshot always stays.
+    /// Deletes the oldest snapshot, and the log up to the next snapshot, for as long as `metadata.max.retention.bytes`
+    /// or `metadata.max.retention.ms` is exceeded. The latest snapshot is always kept.
     pub(crate) fn clean(&mut self, log: &MetadataLog, now: Timestamp) -> Result<(), CleanError> {
         let mut sizes = 0;
         for id in &self.ids {
@@ -105,8 +105,7 @@ impl Snapshots {
                 break;
             }
             sizes = sizes.saturating_sub(host::fs::metadata_len(&path)?);
-            // Truncate the log first: a crash in between leaves one snapshot too many, never a log that lacks its
-            // beginning.
+            // Delete the log prefix before the snapshot, so that a crash in between only leaves a redundant snapshot.
             if next.end > Offset(0) {
                 log.delete_before(next.end, now)?;
             }
@@ -120,7 +119,7 @@ impl Snapshots {
 
 /// Takes an in-memory snapshot if one is due.
 pub(crate) fn snapshot_if_due(state_machine: &Mutex<MetadataStateMachine>, now: Instant) -> Option<MetadataSnapshot> {
-    // The lock is taken while entries are applied. The next call tries again.
+    // Do not wait for the lock, which is held while entries are applied. The next call retries.
     let mut state_machine = state_machine.try_lock()?;
     if !state_machine.snapshots.is_due(&state_machine, now) {
         return None;

@@ -48,7 +48,7 @@ impl Writer {
         self.bytes(text.as_bytes());
     }
 
-    /// Writes bytes after their length.
+    /// Writes length-prefixed bytes.
     pub(crate) fn blob(&mut self, bytes: &[u8]) {
         self.length(bytes.len());
         self.bytes(bytes);
@@ -109,7 +109,7 @@ impl<'a> Reader<'a> {
         Err(Malformed)
     }
 
-    /// Reads bytes after their length.
+    /// Reads length-prefixed bytes.
     pub(crate) fn blob(&mut self) -> Result<&'a [u8], Malformed> {
         let length = self.unsigned()?.checked_sub(1).ok_or(Malformed)?;
         self.take(length)
@@ -125,7 +125,7 @@ impl<'a> Reader<'a> {
         mut one: impl FnMut(&mut Self) -> Result<T, Malformed>,
     ) -> Result<Vec<T>, Malformed> {
         let length = self.unsigned()?.checked_sub(1).ok_or(Malformed)?;
-        // Reserve nothing: the length is not checked yet.
+        // Do not preallocate: the length is untrusted.
         let mut out = Vec::new();
         for _ in 0..length {
             out.push(one(self)?);

@@ -31,7 +31,7 @@ pub struct VoterState {
     /// The last time it responded to the leader; -1 if it has not in this epoch. For the leader itself, the present
     /// time.
     pub last_fetch: Timestamp,
-    /// The last time it had the leader's whole log; -1 and present time as above.
+    /// The last time it had the leader's whole log; -1 if never in this epoch. For the leader, the current time.
     pub last_caught_up: Timestamp,
 }
 

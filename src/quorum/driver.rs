@@ -29,7 +29,7 @@ use crate::start::VoterSet;
 
 /// Maximum number of events that are decided together.
 const MAX_GROUP: usize = 256;
-/// Applied entries that stay in the journal for voters that lag a little: number and bytes.
+/// Limits, by count and by bytes, on the applied entries that the journal retains for slightly lagging voters.
 const JOURNAL_LIMITS: (usize, usize) = (2_000, 8 * 1024 * 1024);
 
 /// The event loop's state. [`Driver::run`] processes events until the voter stops or restarts.
@@ -57,7 +57,7 @@ pub(crate) struct Driver {
 pub(crate) enum DriverExit {
     /// The voter was stopped.
     Stopped,
-    /// The voter must restart with another log.
+    /// The voter must restart, to replace its log with the leader's.
     Restart(RestartRequest),
 }
 
@@ -81,7 +81,7 @@ impl Driver {
         loop {
             let seen = metrics.borrow_and_update().clone();
             self.on_metrics(&seen).await?;
-            // Without a majority nothing is committed. Events are taken all the same, to be rejected.
+            // Without a majority no proposal completes. Keep dequeuing events anyway, so that they are rejected.
             let room = !self.status.borrow().majority
                 || self.active_controller.as_ref().is_none_or(ActiveController::has_capacity);
             let mut group = Vec::new();
@@ -151,8 +151,8 @@ impl Driver {
     async fn become_active(&mut self, epoch: model::LeaderEpoch, term: u64) -> Result<(), String> {
         let at = { self.state_machine.lock().mark().position };
         if at.epoch == epoch && at.end != self.status.borrow().end {
-            // The image with the activation records is about to be published. Wait: whoever sees this node as active
-            // must see them, too.
+            // Wait until the image with the activation records is published: anyone who sees this node as active must
+            // also see those records.
             return Ok(());
         }
         if at.epoch != epoch {
@@ -240,7 +240,7 @@ impl Driver {
                 tracing::warn!(fresh, "contact with a majority of the voters has changed");
             }
             status.majority = fresh;
-            // Active again only when a majority has responded in this term, not as soon as one could be reached.
+            // Become active again only once a majority has actually responded in this term.
             status.active = fresh && is_active;
             if !fresh {
                 status.leader = None;
@@ -270,8 +270,8 @@ impl Driver {
         done.map_err(|e| e.to_string())
     }
 
-    /// Starts a job that writes a snapshot if one is due, and removes old files. Without a due snapshot it starts only
-    /// if `is_time`. Returns true if it started; one job runs at a time.
+    /// Starts a job that writes a snapshot if one is due, and removes old files. If no snapshot is due, the job starts
+    /// only if `is_time` is true. Returns true if it started; one job runs at a time.
     fn begin_housekeeping(&mut self, now: Instant, is_time: bool) -> bool {
         if self.housekeeping.is_some() {
             return false;
@@ -298,7 +298,7 @@ impl Driver {
         if self.housekeeping.is_some() { finished(&mut self.housekeeping).await } else { Ok(()) }
     }
 
-    /// Stops in order: transfers the leadership, and waits until the metadata log has all that is committed.
+    /// Shuts down gracefully: transfers the leadership, and waits until the metadata log has all committed records.
     async fn finish(&mut self) -> Result<(), String> {
         let deadline = clock::monotonic().plus_ms(2_000);
         while self.active_controller.as_ref().is_some_and(ActiveController::has_in_flight)
@@ -382,7 +382,7 @@ async fn next_commit(active_controller: &mut Option<ActiveController>) -> bool {
     }
 }
 
-/// Waits for a job to end and clears it; forever if there is none.
+/// Waits for the job to finish and clears it. Never returns if there is no job.
 async fn finished(job: &mut Option<task::JoinHandle<Result<(), String>>>) -> Result<(), String> {
     let Some(running) = job else { return std::future::pending().await };
     let done = running.await.map_err(|e| e.to_string());

@@ -1,22 +1,22 @@
-//! Adoption of a metadata log that another program, Apache Kafka, wrote, whose end may be uncommitted.
+//! Adoption of a metadata log that Apache Kafka wrote, and whose tail may be uncommitted.
 //!
-//! Apache Kafka's voters may leave three different logs. All begin with the committed records, but each may end with
-//! records that no majority ever had, in epochs unknown to the others. No voter can see in its own log where the
-//! committed part ends. So a journal that starts after such a log is *unconfirmed*:
+//! Apache Kafka may leave a different log on each voter. All begin with the committed records, but each may end with
+//! records that no majority ever had, in epochs unknown to the others. No voter can tell from its own log where the
+//! committed part ends. So a journal that continues such a log is *unconfirmed*:
 //!
 //! - A synthetic entry stands for the whole log. Its id is derived from the log's last epoch and end offset, so ids
 //!   compare as Raft compares logs. openraft counts votes as usual, and whoever is elected has all committed records.
-//! - Only the latest snapshot is published, for a snapshot holds committed records only. The first entry committed
+//! - Only the latest snapshot is published, since snapshots hold only committed records. The first entry committed
 //!   after the synthetic one belongs to the leader's own term; it commits everything before it (Raft, 5.4.2) and so
 //!   confirms the log.
 //! - A voter whose log differs from the leader's receives the leader's log as a whole: the voter responds with
 //!   `DivergingLog`, or openraft finds no common entry. The voter then restarts after the leader's synthetic entry. In
 //!   Raft a follower truncates its log at this point. Here the old log stays untouched until the leader's log is
 //!   confirmed, because the leader may fail before that. The received log is in a file of its own that Apache Kafka
-//!   ignores; from then on this voter votes by that log, also after a restart.
+//!   ignores; from then on this voter uses the received log in elections, even after a restart.
 //!
 //! If Apache Kafka takes over the directory in the meantime, it finds its own log unchanged. Once it has appended to
-//! that log, the pending replacement is void.
+//! that log, the pending replacement is discarded.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -47,8 +47,8 @@ pub(crate) fn offer_path(dir: &Path, id: SnapshotId) -> PathBuf {
     path_of(dir, OFFER_PREFIX, id)
 }
 
-/// Records that a leader's log is to replace the local one, which ends at `log_end`. This voter votes by the leader's
-/// log from now on.
+/// Records that a leader's log will replace the local one, which ends at `log_end`. From now on, this voter uses the
+/// leader's log in elections.
 pub(crate) fn begin_replacement(dir: &Path, base: Mark, log_end: OffsetAndEpoch) -> io::Result<()> {
     let before = Marks::read(dir)?.and_then(|marks| marks.replaces);
     let position = before.map_or(log_end, |replaced| replaced.position);
@@ -94,7 +94,7 @@ pub(crate) fn resume_replacement(
             marks.replaces = Some(ReplacedLog { stage: ReplacementStage::Pending, ..replaced });
             marks.write(dir)?;
         }
-        // If another program has written since, its epochs are newer.
+        // A newer epoch in the local log means that Apache Kafka has appended to it since.
         let is_unchanged = log.last_epoch() <= replaced.position.epoch.max(marks.base.position.epoch);
         if is_unchanged && (replaced.stage == ReplacementStage::Confirmed || marks.base.is_confirmed()) {
             replace_log(dir, log, now)?;
@@ -112,8 +112,8 @@ pub(crate) fn resume_replacement(
     Ok(marks)
 }
 
-/// Returns true if a leader's log is still to replace the local one, which ends at `log_end`. A log that another
-/// program has extended since is kept.
+/// Returns true if replacing the local log, which ends at `log_end`, is still pending. The local log is kept if Apache
+/// Kafka has appended to it since.
 pub(crate) fn is_pending(marks: &Marks, log_end: OffsetAndEpoch) -> bool {
     marks.replaces.is_some_and(|replaced| replaced.position == log_end)
 }

@@ -52,7 +52,7 @@ pub enum FormatError {
     /// A directory's `meta.properties` is unreadable.
     #[error("{path}: {error}", path = .0.display(), error = .1)]
     MetaProperties(PathBuf, MetaPropertiesError),
-    /// The metadata version has no SCRAM credentials.
+    /// The metadata version does not support SCRAM credentials.
     #[error("SCRAM is only supported in metadata.version 3.5-IV2 or later.")]
     NoScram,
     /// A directory is already formatted.
@@ -84,7 +84,7 @@ pub enum FormatError {
     /// The feature does not exist, or does not have this level.
     #[error("feature {0} has no level {1}: {2}")]
     Feature(String, i16, Levels),
-    /// kraft.version depends on whether the voters are dynamic.
+    /// The requested kraft.version does not match the kind of quorum, static or dynamic.
     #[error(
         "kraft.version cannot be {0} here: it is 1 with dynamic voters (--standalone) and 0 with controller.quorum.voters"
     )]

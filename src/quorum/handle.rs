@@ -31,7 +31,7 @@ const QUEUE: usize = 1024;
 /// [`Quorum::start`] opens the metadata log and joins the quorum. [`Quorum::submit`] processes an event on the active
 /// controller, and returns once its records are committed. [`Quorum::watch`] has the latest image,
 /// [`Quorum::watch_status`] the leader and the epoch. The listener passes messages of other voters to
-/// [`Quorum::serve`]. [`Quorum::shutdown`] ends the voter in order; dropping the handle ends it at once.
+/// [`Quorum::serve`]. [`Quorum::shutdown`] stops the voter gracefully; dropping the handle aborts it.
 pub struct Quorum {
     node: NodeId,
     submissions: mpsc::Sender<Submission>,
@@ -84,7 +84,7 @@ pub struct Status {
 }
 
 impl Status {
-    /// Waits for a failure and returns its reason; forever if the quorum ends in order.
+    /// Waits for a failure and returns its reason. Never returns after a clean shutdown.
     pub(crate) async fn failure_in(mut status: watch::Receiver<Self>) -> Arc<str> {
         match status.wait_for(|status| status.failure.is_some()).await.map(|status| status.failure.clone()) {
             Ok(Some(reason)) => reason,
@@ -103,7 +103,7 @@ pub enum SubmitError {
         /// The active controller, if known.
         leader: Option<NodeId>,
     },
-    /// The leader has no contact with a majority of the voters. The event may or may not be committed once it has.
+    /// The leader has no contact with a majority of the voters. The event may still be committed if contact returns.
     #[error("a majority of the controllers cannot be reached, so nothing can be committed")]
     NoMajority,
     /// The disk failed, or the voter panicked. The event may or may not have been committed.
@@ -276,7 +276,7 @@ impl Quorum {
         self.parts.state_machine.lock().history()
     }
 
-    /// Returns the times that this node's decisions took to be committed while it was the active controller.
+    /// Returns the histogram of commit latencies while this node was the active controller.
     pub fn commit_times(&self) -> &Arc<Histogram> {
         &self.commit_times
     }
@@ -286,7 +286,7 @@ impl Quorum {
         self.node
     }
 
-    /// Waits until the quorum has failed, and returns the reason; forever if it ends in order.
+    /// Waits until the quorum has failed, and returns the reason. Never returns after a clean shutdown.
     pub async fn failed(&self) -> Arc<str> {
         Status::failure_in(self.status.clone()).await
     }
@@ -328,7 +328,7 @@ async fn run_voter(
     let is_only_voter = driver.voters.ids.len() == 1;
     loop {
         let running = parts.running();
-        // Tasks of their own: an event loop that waits for the disk must not delay heartbeats or elections.
+        // Run the timers as separate tasks, so that disk waits in the event loop do not delay heartbeats or elections.
         let mut timers = task::JoinSet::new();
         if !is_only_voter {
             let (election_timer, heartbeats) = (running.clone(), running.clone());
@@ -353,7 +353,7 @@ async fn run_voter(
     }
 }
 
-/// Waits until one of the tasks panics, and returns the reason; forever if all end in order.
+/// Waits until one of the tasks panics, and returns the reason. Never returns if all of them exit normally.
 async fn failed(tasks: &mut task::JoinSet<()>) -> String {
     while let Some(ended) = tasks.join_next().await {
         if let Err(error) = ended {

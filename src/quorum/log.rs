@@ -72,7 +72,7 @@ impl MetadataLog {
 
     /// Appends a batch that has its offset and epoch already. It is on disk after [`MetadataLog::flush`].
     pub(crate) fn append(&self, batch: Bytes) -> Result<(), LogError> {
-        // The batch is committed, whatever its epoch.
+        // Pass the maximum epoch to bypass the leader epoch check.
         self.log.append_as_follower(&batch, LeaderEpoch(i32::MAX), host::clock::now())?;
         Ok(())
     }
@@ -104,7 +104,7 @@ impl MetadataLog {
         &self.log
     }
 
-    /// Reads whole batches, from the one that contains `from` on, that end at `upto` or before; empty if there is none.
+    /// Reads whole batches, starting with the one that contains `from` and ending at or before `upto`. May be empty.
     pub(crate) fn chunk(&self, from: Offset, upto: Offset) -> Result<Bytes, LogError> {
         Ok(self.log.read(from, READ, upto, true).and_then(|slice| Ok(slice.read_all()?))?)
     }

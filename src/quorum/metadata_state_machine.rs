@@ -1,4 +1,5 @@
-//! The metadata state machine: applies committed entries to the metadata log and to the image.
+//! The metadata state machine: applies committed entries to the metadata log and to the image. Together with
+//! [`crate::publisher`], which publishes the images, it corresponds to Kafka's `MetadataLoader`.
 //!
 //! All controllers apply the same entries in the same order. Records carry their timestamps already, so the logs are
 //! equal byte by byte.
@@ -78,7 +79,7 @@ pub(crate) struct MetadataStateMachine {
     last_timestamp: Timestamp,
     history: ChangeHistory,
     pub(crate) snapshots: Snapshots,
-    /// Lock of the snapshot writer, so that two do not write the same file.
+    /// Serializes snapshot writers, so that two of them never write the same file.
     writing: Arc<Mutex<()>>,
     latest_snapshot: Option<MetadataSnapshot>,
     /// Set while the end of the log may be uncommitted.
@@ -160,7 +161,7 @@ impl MetadataStateMachine {
         self.unconfirmed.is_some()
     }
 
-    /// Applies the next entry. Its records are not flushed: the journal has them until they are.
+    /// Applies the next entry without flushing the log. The journal keeps the entry until the log is flushed.
     pub(crate) fn apply(&mut self, entry: &crate::raft::Entry) -> Result<ApplyResult, StateMachineError> {
         let (after, result) = self.mark.position.after(entry);
         if let (ApplyResult::Appended(_), openraft::EntryPayload::Normal(proposal)) = (result, &entry.payload) {
@@ -308,7 +309,7 @@ impl MetadataStateMachine {
         Ok(())
     }
 
-    /// Returns the end of the state on disk; a snapshot counts as the log before it.
+    /// Returns the end offset and last epoch of the log on disk; see [`log_end`].
     pub(crate) fn end_on_disk(&self) -> OffsetAndEpoch {
         log_end(&self.log, self.snapshots.latest())
     }
@@ -329,7 +330,7 @@ impl MetadataSnapshot {
         Ok(len)
     }
 
-    /// Writes an unconfirmed snapshot to a path that is not taken for a snapshot's.
+    /// Writes an unconfirmed snapshot under a name that cannot be mistaken for a regular snapshot.
     fn write_offer(&self, path: &Path, now: Timestamp) -> io::Result<u64> {
         let times = (self.last_contained, now);
         snapshot::write_file(path, self.id().epoch, times, &self.kraft_state, self.encode()?)
@@ -358,8 +359,8 @@ impl MetadataSnapshot {
     }
 }
 
-/// Writes a snapshot file unless it exists; under another name while the state is unconfirmed. Entries are applied
-/// meanwhile. Blocks on the disk.
+/// Writes a snapshot file unless it exists. An unconfirmed state gets a different file name. Blocks on the disk, but
+/// does not keep entries from being applied.
 pub(crate) fn write_snapshot(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,
@@ -385,13 +386,13 @@ pub(crate) fn write_snapshot(
     Ok(dir.join(snapshot.id().file_name()))
 }
 
-/// Records that a snapshot is about to replace the log, so that after a crash in between its entry is known.
+/// Persists the mark of a snapshot that is about to replace the log, so that crash recovery knows its entry id.
 pub(crate) fn note_incoming(dir: &Path, incoming: &Mark) -> io::Result<()> {
     let marks = Marks::read(dir)?.unwrap_or_default();
     Marks { incoming: Some(incoming.clone()), ..marks }.write(dir)
 }
 
-/// Returns the end of a log with its latest snapshot.
+/// Returns the log end offset and last epoch. If the log is empty after the latest snapshot, uses the snapshot's epoch.
 pub(crate) fn log_end(log: &MetadataLog, latest: Option<SnapshotId>) -> OffsetAndEpoch {
     let covered = latest.filter(|id| id.end == log.end()).map_or(LeaderEpoch(0), |id| id.epoch);
     OffsetAndEpoch { end: log.end(), epoch: log.last_epoch().max(covered) }

@@ -35,8 +35,8 @@ pub type SourceFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send
 
 /// Fetches metadata from the active controller.
 ///
-/// Every call must end at some time, with a response or an error. An observer sends one request at a time; dropping the
-/// future cancels the request.
+/// Every call must eventually complete, with a response or an error. An observer sends one request at a time; dropping
+/// the future cancels the request.
 pub trait MetadataSource: Send + Sync + 'static {
     /// Fetches batches from `from` on, waiting a while for new ones. `last_epoch` is the epoch of the observer's last
     /// record, 0 if it has none. Returns about `max_bytes`, but always the first batch whole. The last batch may be cut
@@ -79,8 +79,8 @@ pub struct ObserverConfig {
 /// A node's copy of the cluster's metadata.
 ///
 /// [`Observer::start`] loads the copy and starts to fetch; [`Observer::watch`] has the latest image,
-/// [`Observer::watch_status`] the leader and the epoch. [`Observer::shutdown`] ends it in order; dropping it ends it at
-/// once.
+/// [`Observer::watch_status`] the leader and the epoch. [`Observer::shutdown`] stops the observer gracefully; dropping
+/// the handle aborts it.
 pub struct Observer {
     status: watch::Receiver<Status>,
     publisher: Arc<ImagePublisher>,
@@ -157,7 +157,7 @@ impl Observer {
         self.status.clone()
     }
 
-    /// Waits until the observer has failed, and returns the reason; forever if it ends in order.
+    /// Waits until the observer has failed, and returns the reason. Never returns after a clean shutdown.
     pub async fn failed(&self) -> Arc<str> {
         Status::failure_in(self.status.clone()).await
     }

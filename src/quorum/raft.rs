@@ -102,9 +102,8 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(openraft::CommittedLeaderId::new(term, 0), index)
 }
 
-/// Returns the id of the synthetic entry that stands for a metadata log which another program wrote. Equal logs have
-/// equal ids. The id is higher for a newer epoch, or for a higher end offset of the same epoch, as elections compare
-/// logs. See [`crate::foreign_log`].
+/// Returns the id of the synthetic entry that represents a metadata log written by Apache Kafka. Equal logs have equal
+/// ids. Ids are ordered as elections order logs: by last epoch, then by end offset. See [`crate::foreign_log`].
 pub(crate) fn synthetic_log_id(position: OffsetAndEpoch) -> Option<LogId> {
     const OFFSET_BITS: u32 = 40;
     let epoch = u64::from(position.epoch.0.unsigned_abs());
@@ -130,8 +129,8 @@ pub(crate) fn members(voters: &[NodeId]) -> Members {
     Members::new(None, Membership::new(if voters.is_empty() { vec![] } else { vec![ids] }, ()))
 }
 
-/// Returns openraft's configuration. Its elections and heartbeats are off, because [`ElectionTimer`] and [`Heartbeats`]
-/// do them, and it never purges by itself. Its message timeouts have no effect, see [`runtime::Runtime`].
+/// Returns openraft's configuration. Its elections and heartbeats are disabled in favor of [`ElectionTimer`] and
+/// [`Heartbeats`], and it never purges by itself. Its message timeouts have no effect, see [`runtime::Runtime`].
 pub(crate) fn settings(election: &ElectionConfig) -> Result<openraft::Config, String> {
     let heartbeat_interval = election.heartbeat_ms();
     let lease = election.lease_ms().max(heartbeat_interval + 2);

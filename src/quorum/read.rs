@@ -16,7 +16,7 @@ use crate::snapshot::SnapshotId;
 pub enum Fetched {
     /// Whole batches from the fetch offset on; empty at the high watermark.
     Batches(Bytes),
-    /// The reader's log diverges: it must truncate to the end of this epoch, here or in its own log, whichever is
+    /// The reader's log diverges. The reader must truncate to `end`, or to its own end offset for `epoch` if that is
     /// lower.
     Diverging {
         /// The epoch.
@@ -42,7 +42,7 @@ pub struct MetadataFetch {
 /// Failure of a metadata fetch.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// The snapshot does not exist, or no longer.
+    /// The snapshot never existed, or has been deleted.
     #[error("there is no such snapshot")]
     NoSnapshot,
     /// The position is after the snapshot's end.
@@ -141,7 +141,7 @@ fn end_of_epoch(
         return OffsetAndEpoch { end: at.end, epoch: at.epoch };
     }
     match earliest {
-        // The log starts with the next epoch; the snapshot ends with this one.
+        // The epoch ends where the earliest snapshot ends, so take the epoch from the snapshot.
         Some(first) if first.end == end && found == epoch => OffsetAndEpoch { end: first.end, epoch: first.epoch },
         _ => OffsetAndEpoch { end, epoch: found },
     }

@@ -14,7 +14,7 @@ pub(crate) const SUFFIX: &str = ".checkpoint";
 const PART: &str = ".checkpoint.part";
 const DELETED: &str = ".checkpoint.deleted";
 
-/// Maximum bytes and records of a batch: Kafka's record limit, and few bytes in memory at once.
+/// Maximum bytes and records per batch. The record limit is Kafka's; the byte limit bounds memory use.
 const BATCH: (usize, i32) = (1024 * 1024, 1024);
 
 /// Identifies a snapshot by its last record's epoch and its end offset (`OffsetAndEpoch`). It contains the state of all

@@ -55,8 +55,8 @@ impl SnapshotDownload {
         to.parent().map_or(Ok(()), host::fs::sync_dir)
     }
 
-    /// Checks a complete snapshot, and moves it to where a restart finds it. A snapshot that is not newer than the
-    /// present state is deleted. `before` is called after the check, before the file gets its name. Blocks on the disk.
+    /// Validates a complete snapshot and renames it to its final name, or deletes it if it is not newer than the
+    /// current state. `before` is called just before the rename. Blocks on the disk.
     pub(crate) fn finish(
         self,
         state_machine: &Mutex<MetadataStateMachine>,

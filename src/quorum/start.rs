@@ -73,7 +73,7 @@ pub enum StartError {
     /// openraft failed to start.
     #[error("the quorum failed to start: {0}")]
     Raft(String),
-    /// The VotersRecord names another directory for this voter: the disk was wiped or exchanged.
+    /// The VotersRecord has a different directory id for this voter: the disk was wiped or replaced.
     #[error("voter {node} has its metadata in directory {expected}, but this is directory {found}")]
     OtherDirectory {
         /// The voter.
@@ -214,7 +214,7 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
     }
     let metadata = dir.join(METADATA_DIR);
     if !host::fs::exists(&metadata) {
-        // Sync the parent: without its name on disk the directory is lost in a power cut, with its votes and entries.
+        // Sync the parent too, or a power failure could lose the new directory with its votes and entries.
         host::fs::create_dir_all(&metadata)?;
         host::fs::sync_dir(dir)?;
     }
@@ -223,8 +223,8 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
 
 /// Matches the journal with the log: finds the entry at which the log ends, and truncates a partly written one.
 ///
-/// If another program has written the log since (a new epoch, or no journal at all), the journal restarts after it,
-/// unconfirmed.
+/// If Apache Kafka has written to the log since (it has a newer epoch, or there is no journal), a new, unconfirmed
+/// journal starts at the log's end.
 fn reconcile(
     config: &QuorumConfig,
     dir: &Path,
@@ -305,8 +305,8 @@ fn is_only_voter(
     Ok(ids.all(|voter| voter == config.node_id))
 }
 
-/// Returns the snapshots that match the log, oldest first. A log that ends before the latest snapshot restarts after it
-/// (`KafkaRaftLog.recoverSnapshots`, `truncateToLatestSnapshot`).
+/// Returns the snapshots that match the log, oldest first. A log that ends before the latest snapshot is reset to start
+/// at the snapshot's end (`KafkaRaftLog.recoverSnapshots`, `truncateToLatestSnapshot`).
 pub(crate) fn usable_snapshots(dir: &Path, log: &MetadataLog, now: Timestamp) -> Result<Vec<SnapshotId>, StartError> {
     let mut found = snapshot::list(dir)?;
     let start = log.start();

@@ -24,7 +24,7 @@ pub trait Transport: Send + Sync + 'static {
     ///
     /// Messages on one channel to one voter must arrive in the order of the calls, or not at all, without waiting for
     /// earlier responses. The caller drops the future when its timeout ends. A response that arrives later must be
-    /// discarded: it must not be returned for a later message, nor cost other messages. An error of kind
+    /// discarded, not matched to a later message, and must not make other messages fail. An error of kind
     /// `ConnectionRefused` or `ConnectionReset` means that the voter's process is not running.
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture;
 }

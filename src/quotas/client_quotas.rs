@@ -11,7 +11,7 @@ use crate::{Client, EntityPart, Rate, Window, find_quota};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Limits(ByName<ByName<f64>>);
 
-/// Values by a part of an entity.
+/// Values keyed by one part of a quota entity: the user or the client id.
 #[derive(Clone, Debug, PartialEq)]
 struct ByName<T> {
     absent: Option<Box<T>>,
@@ -68,18 +68,18 @@ pub struct ClientQuotas {
 }
 
 impl ClientQuotas {
-    /// Returns quotas that limit nothing yet.
+    /// Creates an instance with no quotas set.
     pub fn new(window: Window) -> Self {
         Self { limits: Limits::default(), window, rates: Sensors::default() }
     }
 
-    /// Replaces the quotas. The measured rates continue.
+    /// Replaces the quotas and keeps the measured rates.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
 
-    /// Adds a value to the client's rate, and returns the time in milliseconds for which the client is to be throttled:
-    /// 0 if the rate is within its quota, or if it has none.
+    /// Adds a value to the client's rate and returns the throttle time in milliseconds: 0 if the client is within its
+    /// quota or has no quota.
     pub fn record(&mut self, client: Client<'_>, value: f64, now: Timestamp) -> i64 {
         let window = self.window;
         self.with_rate(client, now, |rate, quota| {

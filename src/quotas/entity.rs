@@ -5,23 +5,23 @@
 pub struct Client<'a> {
     /// The name of its principal.
     pub user: &'a str,
-    /// Its `client.id`; empty if it has none. Such a client has the default quota for client ids. (In Kafka it has no
-    /// quota then.)
+    /// Its `client.id`; empty if it sent none. An empty client id gets the default client-id quota, whereas Kafka
+    /// applies no quota to it.
     pub client_id: &'a str,
 }
 
 /// The user or the client id of a quota entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntityPart<'a> {
-    /// The entity does not have this part: the quota is shared by all.
+    /// The entity omits this part: all users, or all client ids, share the quota.
     Absent,
-    /// The default: each name without an entity of its own.
+    /// The default entity: applies to every name that has no entity of its own.
     Default,
     /// This name only.
     Name(&'a str),
 }
 
-/// The clients that share one sensor: those with this user and this client id. `None` is any.
+/// The user and client id of the clients that share one sensor. `None` matches any.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MetricTags {
     /// The user.
@@ -31,7 +31,7 @@ pub struct MetricTags {
 }
 
 /// Returns the quota of a client, and the tags of its sensor. `quota_of` returns the quota of the entity with this user
-/// and this client id. The first entity with a quota counts, from the most specific one on.
+/// and this client id. The most specific entity that has a quota wins.
 pub fn find_quota<'a>(
     client: Client<'a>,
     quota_of: impl Fn(EntityPart<'a>, EntityPart<'a>) -> Option<f64>,

@@ -9,10 +9,10 @@
 //! Limits are per node, not per cluster. All clients with the same [`MetricTags`] share one sensor: a quota for a user
 //! is shared by all clients of this user.
 //!
-//! Clients choose their client ids, so the number of sensors is bounded. A sensor that is equal to a new one, because
-//! its client was idle for the whole window, is removed when others need the room; Kafka keeps it for an hour, for its
-//! metrics. Above [`MAX_SENSORS`] active clients, further ones are not throttled: a client that invents so many client
-//! ids escapes a quota for client ids anyway, and must not throttle others.
+//! Clients can make up any number of client ids, so the number of sensors is capped. A sensor that was idle for the
+//! whole window holds no state and is evicted when room is needed; Kafka keeps it for an hour, for its metrics. Once
+//! [`MAX_SENSORS`] sensors are active, additional clients are not throttled: a client that makes up that many ids
+//! evades a client-id quota anyway, and must not cause others to be throttled.
 
 mod client_quotas;
 mod entity;

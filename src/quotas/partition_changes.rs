@@ -5,7 +5,7 @@ use model::Timestamp;
 use crate::sensors::Sensors;
 use crate::{Client, EntityPart, TokenBucket, Window, find_quota};
 
-/// The consequence of a quota that is used up.
+/// The behavior when a quota is exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strictness {
     /// Further changes are rejected (`StrictControllerMutationQuota`).
@@ -22,20 +22,20 @@ pub struct PartitionChangeQuotas {
 }
 
 impl PartitionChangeQuotas {
-    /// Returns full buckets.
+    /// Creates the quotas. Each client starts with a full bucket.
     pub fn new(window: Window) -> Self {
         Self { window, buckets: Sensors::default() }
     }
 
     /// Takes a token for each partition. `quota_of` returns the quota of an entity, as for [`find_quota`]. Returns the
-    /// time in milliseconds until the bucket has tokens again; 0 if it has some.
+    /// throttle time in milliseconds: the time until the bucket is no longer overdrawn, or 0 for a strict quota.
     ///
-    /// A strict quota needs one token only: a request may take more than there are, so that a topic with very many
-    /// partitions can be created at all.
+    /// Even under a strict quota a request may overdraw the bucket. Otherwise a topic with more partitions than the
+    /// bucket holds could never be created.
     ///
     /// # Errors
-    /// The quota is strict and was used up before: nothing is taken, and the change is to be rejected. The error is the
-    /// throttle time.
+    /// Returns the throttle time as an error if the quota is strict and the bucket is already overdrawn. No tokens are
+    /// taken, and the caller must reject the change.
     pub fn take<'a>(
         &mut self,
         client: Client<'a>,

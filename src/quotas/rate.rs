@@ -14,7 +14,7 @@ pub struct Window {
 }
 
 impl Window {
-    /// Returns a window of so many samples of so many seconds each.
+    /// Creates a window of `samples` samples, each `sample_seconds` long.
     pub fn new(samples: i32, sample_seconds: i32) -> Self {
         Self { samples: samples.max(1).into(), sample_ms: i64::from(sample_seconds.max(1)) * 1_000 }
     }
@@ -24,12 +24,12 @@ impl Window {
         self.sample_ms
     }
 
-    /// Returns the length of all samples in seconds.
+    /// Returns the length of the whole window in seconds.
     pub(crate) fn seconds(&self) -> f64 {
         (self.samples * self.sample_ms) as f64 / 1_000.0
     }
 
-    /// Returns the length of the complete samples in seconds, without the present one.
+    /// Returns the length of the window in seconds, excluding the current sample.
     pub(crate) fn complete_seconds(&self) -> f64 {
         ((self.samples - 1) * self.sample_ms) as f64 / 1_000.0
     }
@@ -49,7 +49,7 @@ struct Sample {
 }
 
 impl Rate {
-    /// Adds a value, which is negative to take an earlier one back.
+    /// Records a value. A negative value undoes an earlier one.
     pub fn record(&mut self, value: f64, window: Window, now: Timestamp) {
         self.purge(window, now);
         match self.samples.back_mut() {
@@ -69,13 +69,13 @@ impl Rate {
         if rate > quota { ((rate - quota) / quota * elapsed_ms).round() as i64 } else { 0 }
     }
 
-    /// Returns true if no sample is in the window, as in a new rate.
+    /// Returns true if the rate is idle: the window contains no samples.
     pub fn is_new(&mut self, window: Window, now: Timestamp) -> bool {
         self.purge(window, now);
         self.samples.is_empty()
     }
 
-    /// Returns the time since the oldest sample began. Samples that a new client does not have yet count as empty ones.
+    /// Returns the time since the oldest sample began, padded with empty samples if the window is not full yet.
     fn elapsed_ms(&self, window: Window, now: Timestamp) -> f64 {
         let elapsed_ms = self.samples.front().map_or(0, |oldest| now.ms_since(oldest.begun));
         let missing = (window.samples - 1 - elapsed_ms / window.sample_ms).max(0);

@@ -6,18 +6,18 @@ use model::Timestamp;
 
 use crate::MetricTags;
 
-/// The maximum number of sensors of one quota: some 10 MB.
+/// The maximum number of sensors per quota type: about 10 MB.
 pub const MAX_SENSORS: usize = 20_000;
-/// Number of sensors up to which none is removed.
+/// Idle sensors are not evicted until there are this many sensors.
 const MIN_SENSORS: usize = 1_000;
-/// Interval between two searches for removable sensors when all are in use.
+/// The minimum interval between sweeps for idle sensors once [`MAX_SENSORS`] is reached.
 const SWEEP_MS: i64 = 1_000;
 
 /// Sensors by their tags.
 #[derive(Debug)]
 pub(crate) struct Sensors<S> {
     sensors: BTreeMap<MetricTags, S>,
-    /// Number of sensors at which removable ones are searched for.
+    /// The sensor count that triggers the next sweep for idle sensors.
     sweep_at: usize,
     swept: Option<Timestamp>,
 }
@@ -29,8 +29,8 @@ impl<S> Default for Sensors<S> {
 }
 
 impl<S> Sensors<S> {
-    /// Returns the sensor with these tags, a new one if there is none; `None` if there are too many. `is_new` returns
-    /// true for sensors that are equal to new ones.
+    /// Returns the sensor with these tags, creating it if needed; `None` if there is no room for it. `is_new` returns
+    /// true for idle sensors, which can be evicted without losing state.
     pub(crate) fn get(
         &mut self,
         tags: MetricTags,
@@ -43,7 +43,7 @@ impl<S> Sensors<S> {
                 return None;
             }
             self.sensors.retain(|_, sensor| !is_new(sensor));
-            // Twice as many: each sweep is paid by as many new sensors as it visits.
+            // Sweep again when the count has doubled: amortized O(1) per insertion.
             self.sweep_at = (self.sensors.len() * 2).clamp(MIN_SENSORS, MAX_SENSORS);
             self.swept = Some(now);
             if self.sensors.len() >= MAX_SENSORS {

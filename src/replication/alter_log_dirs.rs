@@ -24,7 +24,7 @@ use crate::follower::{LogView, common_end};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum FutureLogStep {
-    /// Truncate it to this offset: the current log has other records from there on.
+    /// Truncate the future log to this offset, where it diverges from the current log.
     Truncate(Offset),
     /// Delete all its records and start it at this offset.
     StartAt(Offset),
@@ -37,10 +37,11 @@ pub enum FutureLogStep {
 /// Compares a future log with the current one.
 ///
 /// Relies on nothing but leader epochs. Since the last call the current log may have been truncated, appended to by
-/// another leader, or deleted from its start on, and after a crash either log may be longer than the other.
+/// another leader, or had its oldest records deleted, and after a crash either log may be longer than the other.
 pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep {
     let (start, end, from) = (current.start(), current.end(), future.end());
-    // A future log deletes nothing by itself, so one that starts later lacks records.
+    // Start over if the future log ends below the current log's start offset, or starts above it. In the second case
+    // records are missing, since a future log has no retention of its own.
     if from < start || future.start() > start {
         return FutureLogStep::StartAt(start);
     }
@@ -82,7 +83,8 @@ pub enum PromotionStep {
     /// Continue to copy.
     Copy,
     /// Report the target directory to the controller (AssignReplicasToDirs). The controller must know it before the
-    /// logs are replaced. Otherwise the failure of the wrong directory would count as the loss of the replica.
+    /// logs are replaced. Otherwise the controller would take the replica offline when the old directory fails, and not
+    /// when the new one does.
     Assign,
     /// Wait for more records or for the metadata.
     Wait,
@@ -126,7 +128,7 @@ impl Promotion {
     }
 }
 
-/// Returns the latest epoch of the current log, if the future log lacks it because it has no records.
+/// Returns the latest epoch of the current log, if the future log lacks it because the epoch has no records.
 pub fn epoch_to_begin(current: &impl LogView, future: &impl LogView) -> Option<LeaderEpoch> {
     current.latest_epoch().filter(|epoch| future.latest_epoch() < Some(*epoch))
 }

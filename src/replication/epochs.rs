@@ -72,8 +72,8 @@ impl EpochCache {
         self.starts.range(..epoch).next_back().map(|(e, _)| *e)
     }
 
-    /// Returns the end offset (exclusive) of `epoch`, or of the largest epoch below it that has records, and which of
-    /// the two it is (`LeaderEpochFileCache.endOffsetFor`). `log_end` is the end offset of the latest epoch.
+    /// Returns the largest known epoch up to `epoch` (or `epoch` itself if there is none), and its exclusive end offset
+    /// (`LeaderEpochFileCache.endOffsetFor`). `log_end` is the end offset of the latest epoch.
     ///
     /// Returns `(NONE, NONE)` if `epoch` is above the latest epoch, or the cache is empty.
     pub fn end_offset_for(&self, epoch: LeaderEpoch, log_end: Offset) -> (LeaderEpoch, Offset) {

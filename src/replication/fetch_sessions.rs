@@ -53,7 +53,7 @@ pub struct PartitionKey {
 pub struct SessionPartition {
     /// The first offset to fetch.
     pub fetch_offset: Offset,
-    /// The most bytes to return.
+    /// The maximum number of bytes to return.
     pub max_bytes: i32,
     /// The leader epoch that the client knows.
     pub leader_epoch: Option<LeaderEpoch>,
@@ -72,7 +72,7 @@ pub struct SessionRequest {
     pub epoch: i32,
     /// True if topics are named by id (since Fetch 13).
     pub uses_topic_ids: bool,
-    /// True for a follower. Its session is not evicted for one of a consumer.
+    /// True for a follower. Follower sessions take priority over consumer sessions in eviction.
     pub from_follower: bool,
     /// The partitions to fetch; within a session, those that are new or changed.
     pub partitions: Vec<(PartitionKey, SessionPartition)>,
@@ -95,7 +95,7 @@ enum Kind {
 }
 
 impl FetchContext {
-    /// Returns the partitions to fetch, in this order: all of the session, or those of the request.
+    /// Returns the partitions to fetch, in read order: the session's for an incremental fetch, else the request's.
     pub fn partitions(&self) -> &[(PartitionKey, SessionPartition)] {
         &self.partitions
     }
@@ -134,7 +134,7 @@ pub struct PartitionStatus {
 /// The session part of a Fetch response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionResponse {
-    /// The top-level error. The response has no partitions then.
+    /// The top-level error. If it is set, the response has no partitions.
     pub error: ErrorCode,
     /// The session id for the next request, or [`INVALID_SESSION_ID`].
     pub session_id: i32,
@@ -150,10 +150,10 @@ pub struct FetchSessions {
 }
 
 impl FetchSessions {
-    /// The most partitions of all sessions together.
+    /// The maximum number of partitions across all sessions.
     ///
     /// Kafka has no such limit, so a few clients with millions of partitions can exhaust its memory. Clients without a
-    /// session send all partitions with each request, and are served as well.
+    /// session send all partitions with each request, and are still served.
     pub const MAX_PARTITIONS: usize = 400_000;
 
     /// Returns an empty cache for `max_sessions` sessions.
@@ -225,7 +225,7 @@ impl FetchSessions {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         if !has_room {
-            // The client continues without a session.
+            // The cache has no room for more partitions: drop the session. The client falls back to full fetches.
             self.remove(session_id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
@@ -243,8 +243,8 @@ impl FetchSessions {
         Ok(FetchContext { kind, partitions })
     }
 
-    /// Resolves the names of topics that a session knows by id, and keeps them. So a topic that is deleted later has
-    /// the error UNKNOWN_TOPIC_OR_PARTITION in this session, not UNKNOWN_TOPIC_ID.
+    /// Resolves and caches the names of a session's topic ids. As a result, a topic that is deleted later gets
+    /// UNKNOWN_TOPIC_OR_PARTITION in this session, not UNKNOWN_TOPIC_ID.
     pub fn resolve_names(&self, session_id: i32, name_of: impl Fn(TopicId) -> Option<TopicName>) {
         if let Some(session) = self.get(session_id) {
             let mut session = session.lock();
@@ -285,7 +285,7 @@ impl FetchSessions {
                 SessionResponse { error: ErrorCode::None, session_id, include: all() }
             }
             Kind::Incremental { session_id, next_epoch } => match self.get(session_id) {
-                // Evicted while the fetch was delayed, so earlier responses are unknown.
+                // The session was evicted while the fetch was parked: include all partitions.
                 None => SessionResponse { error: ErrorCode::None, session_id, include: all() },
                 Some(session) => {
                     let mut session = session.lock();

@@ -77,7 +77,7 @@ pub enum FollowerStep {
     ListOffsets,
     /// Nothing now. The partition is in a later fetch.
     Wait,
-    /// Nothing until the metadata has another leader epoch.
+    /// Stop fetching until the metadata has a new leader epoch.
     Stop,
 }
 
@@ -91,14 +91,14 @@ pub struct Follower {
     in_sync: bool,
     /// Consecutive errors.
     errors: u32,
-    /// The offset of the last truncation, and how often the log was truncated to it before.
+    /// The offset of the last truncation, and how many times in a row that truncation was repeated.
     truncated_at: (Offset, u32),
     /// The earliest time of the first fetch after a truncation.
     resume_at: Option<Timestamp>,
 }
 
-/// The delay after errors. It starts short, since a new leader may not have received the metadata yet, and doubles with
-/// each consecutive error.
+/// The retry backoff. It starts short, since a new leader may not have received the metadata yet, and doubles with each
+/// consecutive error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
     /// The current time.
@@ -110,12 +110,12 @@ pub struct Backoff {
 impl Backoff {
     const FIRST_MS: i64 = 10;
 
-    /// Returns the end of the longest delay.
+    /// Returns the time of the next attempt with the maximum backoff.
     pub fn at_most(self) -> Timestamp {
         self.now.plus_ms(self.max_ms)
     }
 
-    /// Returns the time of the next attempt after so many consecutive errors.
+    /// Returns the time of the next attempt after this many consecutive errors.
     pub fn until(self, errors: u32) -> Timestamp {
         let wait = Self::FIRST_MS << errors.saturating_sub(1).min(16);
         self.now.plus_ms(wait.min(self.max_ms))
@@ -125,7 +125,7 @@ impl Backoff {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FetchState {
     Fetching,
-    /// The log must be truncated before the next fetch, or its place in the leader's log found out.
+    /// Fetching is paused until the log is truncated, or the leader's offsets are known.
     Truncating,
     /// No fetch before this time, after an error or for a throttle.
     Delayed(Timestamp),
@@ -204,8 +204,8 @@ impl Follower {
                 };
                 let times = if self.truncated_at.0 == to { self.truncated_at.1.saturating_add(1) } else { 0 };
                 self.truncated_at = (to, times);
-                // The log diverges again at the same offset: the leader epoch of a batch is damaged. Without a delay
-                // the same batches would be copied and truncated forever.
+                // Back off if the log diverges at the same offset again, which means that a batch has a corrupt leader
+                // epoch. Otherwise the same batches would be fetched and truncated in a tight loop.
                 self.resume_at = (times > 0).then(|| backoff.until(times));
                 self.state = FetchState::Truncating;
                 FollowerStep::Truncate(to)
@@ -250,7 +250,7 @@ impl Follower {
         self.wait(backoff.until(self.errors))
     }
 
-    /// Decides what to do with a log that lies outside of the leader's, which starts at `start` and ends at `end`
+    /// Handles an out-of-range fetch offset, given the leader's log `start` and `end` offsets
     /// (`fetchOffsetAndTruncate`).
     ///
     /// A longer log is truncated to the leader's end: an unclean election has taken place. One that ends below the
@@ -274,10 +274,10 @@ pub(crate) fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) ->
         return end.min(log.end());
     }
     match log.end_of_epoch(epoch) {
-        // The other log's epoch is older than all epochs here.
+        // This log has no end offset for `epoch`: all its epochs are older, or it has none.
         (_, Offset::NONE) => end.min(log.end()),
         (own, ours) if own == epoch => ours.min(end).min(log.end()),
-        // This log has no records of the epoch. The end of the previous epoch here is compared next.
+        // This log lacks `epoch`: truncate to the end of its previous epoch, which the next round compares.
         (_, ours) => ours.min(log.end()),
     }
 }

@@ -59,7 +59,7 @@ pub trait BrokerView {
 pub struct LeaderEffects {
     /// The new high watermark, if it advanced.
     pub high_watermark: Option<Offset>,
-    /// The ISR change to send to the controller. No other follows until its [`IsrChangeResult`] arrives.
+    /// The ISR change to send to the controller. No further change is proposed until its [`IsrChangeResult`] arrives.
     pub isr_change: Option<IsrChange>,
     /// A follower's log start offset changed, so the low watermark may have advanced.
     pub start_moved: bool,
@@ -86,7 +86,7 @@ pub struct Leader {
     lag_max_ms: i64,
 }
 
-/// The configuration that decides about the ISR.
+/// The configuration for ISR management.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IsrConfig {
     /// `min.insync.replicas`.
@@ -130,10 +130,11 @@ impl Leader {
         (leader, effects)
     }
 
-    /// Applies a newer registration of the partition, in the same leader epoch or a later one of this broker.
+    /// Applies a newer registration of the partition, in which this broker is still the leader; the leader epoch may be
+    /// higher.
     ///
-    /// Ignores a partition epoch that an [`IsrChangeResult`] has brought already. Applying it again would drop an ISR
-    /// change sent since then, and the replica that the change adds would no longer hold back the high watermark.
+    /// Ignores a partition epoch already known from an [`IsrChangeResult`]. Applying it again would drop an ISR change
+    /// sent since then, and the replica that the change adds would no longer hold back the high watermark.
     pub fn on_metadata(
         &mut self,
         leadership: PartitionLeadership,
@@ -144,8 +145,8 @@ impl Leader {
             return LeaderEffects::default();
         }
         let elected = leadership.leader_epoch > self.leader_epoch;
-        // Only the newest metadata is applied: another broker may have been leader meanwhile, and have truncated the
-        // followers.
+        // Metadata updates can skip leader epochs. After a gap, follower progress must be reset: another broker may
+        // have led in between, and the followers may have truncated.
         let is_successor = leadership.leader_epoch.0 == self.leader_epoch.0 + 1;
         self.leader_epoch = leadership.leader_epoch;
         self.update_assignment_and_isr(leadership);
@@ -183,7 +184,7 @@ impl Leader {
     /// Updates a follower's progress from its fetch. The fetch offset is the follower's log end offset.
     ///
     /// # Errors
-    /// [`ErrorCode::UnknownLeaderEpoch`] if the follower is no replica in the metadata that this broker has,
+    /// [`ErrorCode::UnknownLeaderEpoch`] if the follower is not a replica according to this broker's metadata,
     /// [`ErrorCode::NotLeaderOrFollower`] if its broker epoch is older than the registered one. The fetch is ignored
     /// then.
     pub fn on_follower_fetch(

@@ -23,8 +23,8 @@ use verification::Verification;
 ///
 /// Every replica builds it from the same batches: at each append, when a log is loaded (from a snapshot and the batches
 /// after it), and after truncation. Call [`Producers::check`] before an append and [`Producers::append`] after it, both
-/// under the lock of the log. [`Producers::on_high_watermark`] and [`Producers::on_log_start`] follow these two
-/// offsets.
+/// under the lock of the log. Call [`Producers::on_high_watermark`] and [`Producers::on_log_start`] when those offsets
+/// change.
 ///
 /// The leader calls [`Producers::start_verification`] before the first append of a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,7 +46,8 @@ pub struct Producers {
 pub enum BatchCheck {
     /// The batch may be appended.
     New,
-    /// The batch is one of the producer's last five. Respond with the offset of the first append, and append nothing.
+    /// The batch is one of the producer's last five. Respond with the offset of the original append, and append
+    /// nothing.
     Duplicate(BatchMetadata),
 }
 
@@ -156,8 +157,8 @@ impl Producers {
         }
         match entry {
             Some(entry) => entry.check(batch, origin)?,
-            // A partition that never had a record cannot have an expired producer. So this is the second of two batches
-            // in flight, and the first one could never be appended after it (KAFKA-15591).
+            // Require sequence 0 on a partition that never had a record, where no producer state can have expired. Any
+            // other batch has overtaken an earlier one in flight, which could never follow it (KAFKA-15591).
             None if origin == AppendOrigin::Client
                 && self.end_offset == Offset(0)
                 && batch.base_sequence != Sequence(0) =>
@@ -271,7 +272,7 @@ impl Producers {
         self.producers.is_empty() && self.unreplicated.is_empty()
     }
 
-    /// Returns true if the oldest open transaction had no append for `max_transaction_ms` and five minutes more. Its
+    /// Returns true if the oldest open transaction had no append for `max_transaction_ms` plus five minutes. Its
     /// coordinator should have ended it (`ProducerStateManager.hasLateTransaction`).
     pub fn has_late_transaction(&self, now: Timestamp, max_transaction_ms: i64) -> bool {
         const BUFFER_MS: i64 = 5 * 60 * 1000;

@@ -10,8 +10,8 @@ use model::{NodeId, PartitionIndex, Timestamp};
 
 /// A rate in bytes per second over the last samples, with a quota.
 ///
-/// Bytes are counted after they were sent, so the quota holds on average. One response can exceed the quota of a
-/// second, and then nothing more is sent until the average is below the quota.
+/// Bytes are counted after they were sent, so the quota holds on average. One response can exceed one second's quota,
+/// and then nothing more is sent until the average is below the quota.
 ///
 /// Call [`Throttle::record`] after each transfer of throttled replicas, and [`Throttle::free_at`] or
 /// [`Throttle::is_exceeded`] before the next one.
@@ -34,7 +34,7 @@ struct Sample {
 }
 
 impl Throttle {
-    /// Returns a throttle without a quota, which measures over so many samples of so many seconds each.
+    /// Returns an unlimited throttle that measures over `samples` windows of `sample_seconds` each.
     pub fn new(samples: i32, sample_seconds: i32) -> Self {
         Self {
             bound: i64::MAX,
@@ -49,7 +49,7 @@ impl Throttle {
         self.bound = bytes_per_second;
     }
 
-    /// Counts transferred bytes. `now` is of a monotonic clock.
+    /// Counts transferred bytes. `now` must come from a monotonic clock.
     pub fn record(&mut self, bytes: usize, now: Timestamp) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         self.forget(now);
@@ -67,7 +67,7 @@ impl Throttle {
         self.free_at(now).is_some()
     }
 
-    /// Returns when the rate will be within the quota again if nothing more is sent, or `None` if it is.
+    /// Returns when the rate will be within the quota again if nothing more is sent, or `None` if it already is.
     pub fn free_at(&mut self, now: Timestamp) -> Option<Timestamp> {
         if self.bound == i64::MAX {
             return None;
@@ -89,8 +89,8 @@ impl Throttle {
         (at > now).then_some(at)
     }
 
-    /// Returns when so many bytes since `begun` are within the quota, at the earliest `at`. The measured time is at
-    /// least one sample.
+    /// Returns the earliest time, not before `at`, at which `bytes` averaged since `begun` are within the quota. The
+    /// average is taken over at least one sample window.
     fn within(&self, bytes: i128, begun: Timestamp, at: Timestamp) -> Timestamp {
         let bound = i128::from(self.bound);
         if bytes * 1_000 <= bound * i128::from(self.sample_ms) {

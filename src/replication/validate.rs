@@ -34,7 +34,7 @@ pub enum TargetCompression {
     /// The producer's codec.
     #[default]
     Producer,
-    /// This codec. Batches with another one are rebuilt.
+    /// This codec. Batches with a different codec are rebuilt.
     Codec {
         /// The codec.
         codec: Compression,
@@ -103,7 +103,7 @@ pub struct Validated {
     pub append_time: Timestamp,
     /// The source of the append.
     pub origin: AppendOrigin,
-    /// The check of the batch's transaction; set it after the validation.
+    /// The transaction check to apply at the append. The caller sets it after validation.
     pub transaction: TransactionCheck,
 }
 
@@ -133,8 +133,8 @@ impl ValidationError {
 
 /// Validates `batches` against `rules`, and converts them where Kafka does.
 ///
-/// A client's bytes are returned unchanged, unless the log sets the timestamps (the header is patched) or has another
-/// codec (the batch is rebuilt). An incomplete batch at the end is dropped.
+/// A client's bytes are returned unchanged, unless the log sets the timestamps (the header is patched) or uses a
+/// different codec (the batch is rebuilt). An incomplete batch at the end is dropped.
 pub fn validate(batches: &Bytes, rules: &Rules, now: Timestamp) -> Result<Validated, ValidationError> {
     check::validate(batches, rules, now)
 }

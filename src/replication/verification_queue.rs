@@ -1,5 +1,5 @@
-//! Transactions that wait to be verified by the coordinators of one broker, which gets one request at a time for all of
-//! them (KIP-890, `AddPartitionsToTxnManager`).
+//! Transactions pending verification by the coordinators on one broker. They are batched, with one request in flight at
+//! a time (KIP-890, `AddPartitionsToTxnManager`).
 
 use std::collections::VecDeque;
 
@@ -41,9 +41,10 @@ impl<W> Default for VerificationQueue<W> {
 impl<W> VerificationQueue<W> {
     /// Adds a transaction. Returns true if the caller has to start sending.
     ///
-    /// A transactional id waits only once, so the queue is no longer than the number of producers. If it waits already,
-    /// `reject` gets the waiter that loses its place, and the error: the one with the lower epoch is fenced; with the
-    /// same epoch, the client has given up the earlier request.
+    /// Each transactional id is queued at most once, which bounds the queue by the number of producers. For a
+    /// duplicate, `reject` is called with one of the two waiters: the one with the lower epoch
+    /// (INVALID_PRODUCER_EPOCH), or for equal epochs the earlier one, which the client has given up on
+    /// (NETWORK_EXCEPTION).
     pub fn add(&mut self, new: UnverifiedTransaction<W>, reject: impl FnOnce(W, ErrorCode)) -> bool {
         match self.waiting.iter_mut().find(|waiting| waiting.id == new.id) {
             None => self.waiting.push_back(new),
@@ -59,7 +60,8 @@ impl<W> VerificationQueue<W> {
         !std::mem::replace(&mut self.is_sending, true)
     }
 
-    /// Returns the transactions of the next request, after the previous one has ended. Without any, the sending ends.
+    /// Returns the transactions for the next request; call it once the previous request has completed. If the result is
+    /// empty, the caller stops sending.
     pub fn next_request(&mut self) -> Vec<UnverifiedTransaction<W>> {
         let mut partitions = 0;
         let fitting = self.waiting.iter().take_while(|transaction| {

@@ -1,5 +1,4 @@
-//! Admission of expensive requests: limits those that are handled at a time, and runs long ones on threads of their
-//! own.
+//! Admission of expensive requests: limits how many are handled at a time, and runs long ones on threads of their own.
 
 use kafka_protocol::messages::ApiKey;
 use tokio::sync::Semaphore;

@@ -20,8 +20,8 @@ pub struct ListenerApis<'a> {
     pub has_dynamic_voters: bool,
 }
 
-/// Builds the response of a broker or a controller, with the fallback of ApiVersions. For an unknown version of ApiVersions it has UNSUPPORTED_VERSION
-/// and the supported versions of ApiVersions, with which the client tries again (KIP-511).
+/// Builds the response of a broker or a controller. An unknown request version gets UNSUPPORTED_VERSION and the
+/// supported versions of ApiVersions, so that the client can retry with one of them (KIP-511).
 pub fn api_versions_response(
     context: &Context,
     request: &ApiVersionsRequest,
@@ -48,8 +48,8 @@ pub fn api_versions_response(
                 .with_min_version(feature.min)
                 .with_max_version(feature.max)
         });
-    // `kraft.version` is a record of the quorum, not of the image. It is 1 exactly if `controller.quorum.voters` is not
-    // set.
+    // `kraft.version` is a record of the quorum, not of the image. It is 1 if and only if `controller.quorum.voters` is
+    // not set.
     let kraft = listener_apis.has_dynamic_voters.then_some(("kraft.version", 1));
     let finalized = listener_apis.image.features.iter().map(|(name, level)| (name.as_ref(), *level));
     let finalized = finalized.chain(kraft).map(|(name, level): (&str, i16)| {
@@ -66,7 +66,7 @@ fn advertise(api: &Api) -> ApiVersion {
     ApiVersion::default().with_api_key(api.key as i16).with_min_version(api.advertised_min()).with_max_version(api.max)
 }
 
-/// `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?` (KIP-511).
+/// Returns true if the text matches `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?` (KIP-511).
 fn is_software_name(text: &str) -> bool {
     let is_edge = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = text.as_bytes();

@@ -98,7 +98,7 @@ impl Authenticator {
         Some((principal, user.by_delegation_token))
     }
 
-    /// Handles a request that belongs to the authentication; `None` if it is any other that the client may send now.
+    /// Handles a request as part of the authentication. Returns `None` for an ordinary request that is allowed now.
     pub(crate) async fn handle(&self, frame: &Bytes, session: &Arc<Session>) -> Option<RequestOutcome> {
         let api = frame.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok());
         let received = self.state.lock().classify(api);
@@ -145,9 +145,9 @@ impl Authenticator {
     }
 
     /// Evaluates a token. Returns the next one for the client, and the lifetime of the session in milliseconds; 0 if it
-    /// does not end.
+    /// never expires.
     async fn evaluate(&self, token: &[u8]) -> Result<(Vec<u8>, i64), String> {
-        // Nothing else can happen on the connection meanwhile.
+        // Taking the step out of the state is safe: the connection handles no other request meanwhile.
         let step = std::mem::replace(&mut self.state.lock().step, Step::Failed);
         let Step::Tokens { mechanism, mut exchange, in_requests } = step else {
             return Err("no SASL mechanism was chosen".to_owned());
@@ -199,7 +199,7 @@ impl State {
         }
     }
 
-    /// Ends a successful authentication. Returns the lifetime of the session in milliseconds; 0 if it does not end.
+    /// Ends a successful authentication. Returns the lifetime of the session in milliseconds; 0 if it never expires.
     fn complete(
         &mut self,
         mechanism: Mechanism,
@@ -225,7 +225,7 @@ impl State {
         expires.is_some_and(|expires| monotonic() >= expires)
     }
 
-    /// Returns true if the session ends some time, and has lasted for long enough to be renewed.
+    /// Returns true if the session has an expiry time, and is old enough for re-authentication.
     fn may_authenticate_again(&self) -> bool {
         let authenticated = self.authenticated.as_ref().filter(|it| it.expires.is_some());
         matches!(self.step, Step::Complete)

@@ -46,11 +46,12 @@ struct Rights {
     request: ApiKey,
 }
 
-/// The log level of a decision. Lists and authorized operations are not attempts to use a resource.
+/// Selects the audit log level of a decision. Filtering a list or reporting authorized operations does not count as an
+/// access attempt.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Audit {
     Attempt,
-    /// A denied operation is no finding: there is another way to be authorized.
+    /// A denial is logged at trace level only: another permission may still authorize the request.
     Alternative,
     Query,
 }
@@ -80,32 +81,32 @@ impl Authorization {
         self.0.is_some()
     }
 
-    /// Returns true if the client may do this with a topic.
+    /// Returns true if the client may perform `operation` on a topic.
     pub fn topic(&self, operation: AclOperation, name: &str) -> bool {
         self.decide(operation, ResourceType::Topic, name, Audit::Attempt)
     }
 
-    /// Returns true if the client may do this with a group.
+    /// Returns true if the client may perform `operation` on a group.
     pub fn group(&self, operation: AclOperation, id: &str) -> bool {
         self.decide(operation, ResourceType::Group, id, Audit::Attempt)
     }
 
-    /// Returns true if the client may do this with a transactional id.
+    /// Returns true if the client may perform `operation` on a transactional id.
     pub fn transactional_id(&self, operation: AclOperation, id: &str) -> bool {
         self.decide(operation, ResourceType::TransactionalId, id, Audit::Attempt)
     }
 
-    /// Returns true if the client may do this with the cluster.
+    /// Returns true if the client may perform `operation` on the cluster.
     pub fn cluster(&self, operation: AclOperation) -> bool {
         self.decide(operation, ResourceType::Cluster, CLUSTER, Audit::Attempt)
     }
 
-    /// Returns true if the client may do this with a resource of any type.
+    /// Returns true if the client may perform `operation` on a resource of any type.
     pub fn allows(&self, operation: AclOperation, resource_type: ResourceType, name: &str) -> bool {
         self.decide(operation, resource_type, name, Audit::Attempt)
     }
 
-    /// As [`Self::cluster`], with the error for a client that may not.
+    /// As [`Self::cluster`], but returns an error if the operation is denied.
     ///
     /// # Errors
     /// CLUSTER_AUTHORIZATION_FAILED.
@@ -117,7 +118,7 @@ impl Authorization {
         Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
     }
 
-    /// Checks a right for the configurations of a resource. Unknown types have an error of their own.
+    /// Authorizes an operation on the configurations of a resource. Unknown resource types get a separate error.
     ///
     /// # Errors
     /// The error of the resource's type, with Kafka's message.
@@ -137,7 +138,8 @@ impl Authorization {
         if is_authorized { Ok(()) } else { Err(ApiError::new(code, message)) }
     }
 
-    /// As [`Self::cluster`], where a right for the resource itself is sufficient too: being denied is not logged.
+    /// As [`Self::cluster`], for requests that a permission on the resource itself also authorizes. A denial is logged
+    /// at trace level only.
     pub fn cluster_or_resource(&self, operation: AclOperation) -> bool {
         self.decide(operation, ResourceType::Cluster, CLUSTER, Audit::Alternative)
     }
@@ -147,8 +149,8 @@ impl Authorization {
         self.decide(operation, resource_type, name, Audit::Alternative)
     }
 
-    /// Returns the topics of a request with which the client may not do this. Names that occur twice are not included: they
-    /// have an error of their own.
+    /// Returns the topics of a request on which `operation` is denied. Duplicate names are left out: they get a
+    /// separate error.
     pub fn denied_topics<'a>(&self, operation: AclOperation, names: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
         if !self.is_restricted() {
             return BTreeSet::new();
@@ -159,7 +161,8 @@ impl Authorization {
         unique.filter(|name| !self.topic(operation, name)).map(str::to_owned).collect()
     }
 
-    /// Returns true if the client may write to any topic, which idempotent producers need.
+    /// Returns true if the client may perform `operation` on at least one topic. Idempotent producers need this for
+    /// WRITE.
     pub fn any_topic(&self, operation: AclOperation) -> bool {
         self.0.as_ref().is_none_or(|rights| {
             rights.is_loaded

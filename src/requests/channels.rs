@@ -41,8 +41,8 @@ pub struct UserListener {
 }
 
 impl UserListener {
-    /// Chooses the first listener that takes a password. Only if no listener authenticates its clients, users need none.
-    /// `address` returns the host and port of a listener for clients.
+    /// Chooses the first listener that takes a password. Users need no password only if no listener authenticates its
+    /// clients. `address` returns the host and port of a listener for clients.
     ///
     /// # Errors
     /// Clients are authenticated, but not by a password. Or the TLS configuration is invalid.
@@ -67,7 +67,8 @@ impl UserListener {
                     return Ok(Self { address, tls: tls()?, mechanisms });
                 }
             } else if protocol.has_tls() && !is_without_client_certificates(&current, name) {
-                // This node would connect with its own certificate, and so with its own rights.
+                // Not usable: the console would connect with this node's certificate, giving users the node's
+                // permissions.
                 is_open_to_all = false;
             } else if open.is_none() {
                 open = Some(Self { address, tls: tls()?, mechanisms: Vec::new() });
@@ -81,7 +82,8 @@ impl UserListener {
         !self.mechanisms.is_empty()
     }
 
-    /// Returns the builders of a user's connections: one for each mechanism, of which only one may know the user.
+    /// Returns the builders of a user's connections: one for each mechanism, since the user may have credentials for
+    /// only one of them.
     pub fn channels(&self, user: &str, password: &str) -> Vec<ChannelBuilder> {
         let login = |mechanism: &Mechanism| Login::Password {
             mechanism: *mechanism,

@@ -24,7 +24,7 @@ pub struct Connection {
     pub request_times: Option<Arc<RequestTimes>>,
     /// The authentication of the client, on listeners with SASL.
     authenticator: Option<Box<Authenticator>>,
-    /// The client's certificate has no principal.
+    /// True if the client's certificate cannot be mapped to a principal.
     is_rejected: bool,
 }
 
@@ -45,7 +45,7 @@ impl Connection {
             }
         }
         let authenticator = protocol.has_sasl().then(|| {
-            // The configuration was valid at the start, and may have changed since.
+            // This can fail: the configuration was validated at startup, but may have changed since.
             let listener = SaslListener::new(config, &peer.listener);
             let listener = listener.inspect_err(|reason| error!(reason, "clients cannot authenticate"));
             Box::new(Authenticator::new(listener.unwrap_or_default(), store()))
@@ -53,8 +53,8 @@ impl Connection {
         Self { session: Arc::new(session), peer, request_times: None, authenticator, is_rejected }
     }
 
-    /// Handles a request that authenticates the client, or that it may not send before. Returns `None` for all other
-    /// requests.
+    /// Handles authentication requests, and rejects requests that are not allowed before authentication. Returns `None`
+    /// for all other requests.
     pub async fn authenticate(&mut self, frame: &Bytes) -> Option<RequestOutcome> {
         if self.is_rejected {
             return Some(RequestOutcome::Close);

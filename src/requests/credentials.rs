@@ -20,7 +20,7 @@ pub trait CredentialStore: Send + Sync {
     /// Returns the secrets of delegation tokens.
     fn delegation_tokens(&self) -> &DelegationTokens;
 
-    /// Returns the keys that sign the tokens of OAUTHBEARER.
+    /// Returns the keys that sign OAUTHBEARER tokens.
     fn json_web_keys(&self) -> &JsonWebKeys;
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct ClientVerifier {
 
 /// The state of a mechanism's exchange with a client.
 pub(crate) enum Exchange {
-    /// The exchange is a sequence of decisions.
+    /// An exchange that is a pure state machine, without I/O.
     Pure(Box<SaslServer>),
     Kerberos(Box<kerberos::SaslServer>),
 }
@@ -127,7 +127,7 @@ impl Credentials for ClientVerifier {
             }
             None => Err(TokenRejection::new("OAUTHBEARER is not enabled")),
         };
-        // The client reads less.
+        // Log the reason here: it is not sent to the client.
         result.inspect_err(|rejection| info!(reason = rejection.reason, "a token of OAUTHBEARER is rejected"))
     }
 }

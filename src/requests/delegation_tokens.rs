@@ -18,7 +18,7 @@ use wire::Session;
 /// The length of the salt of a credential, in bytes.
 const SALT: usize = 16;
 
-/// Derives and remembers the secrets of the tokens in the metadata.
+/// Derives and caches the secrets of the tokens in the metadata.
 pub struct DelegationTokens {
     /// `delegation.token.secret.key`; without it there are no tokens.
     secret: Option<String>,

@@ -57,7 +57,7 @@ pub fn describe_acls(
             .with_operation(acl.operation.code())
             .with_permission_type(acl.permission_type.code());
         match resources.last_mut().filter(is_same) {
-            // The log may have the same ACL with several ids.
+            // Skip duplicates: the metadata log may hold the same ACL under several ids.
             Some(last) if last.acls.last() == Some(&description) => {}
             Some(last) => last.acls.push(description),
             None => resources.push(resource.with_acls(vec![description])),

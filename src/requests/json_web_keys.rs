@@ -1,4 +1,4 @@
-//! The keys that sign the tokens of OAUTHBEARER (`RefreshingHttpsJwks`, `JwksFileVerificationKeyResolver`).
+//! The keys that sign OAUTHBEARER tokens (`RefreshingHttpsJwks`, `JwksFileVerificationKeyResolver`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use parking_lot::Mutex;
 use security::bearer_token::{Claims, TokenRejection};
 use tracing::{info, warn};
 
-/// An unknown key may be a new one, so the keys are fetched again; but not more often than this, in milliseconds.
+/// Minimum interval between fetches of the keys, in milliseconds. An unknown key triggers a fetch, as it may be new.
 const MIN_INTERVAL_MS: u64 = 10_000;
 
-/// Where the keys are, and for how long they are used.
+/// The JWKS URL and its refresh interval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeySource {
     /// `sasl.oauthbearer.jwks.endpoint.url`.
@@ -43,8 +43,8 @@ struct Keys {
 impl JsonWebKeys {
     /// Fetches the keys if that is necessary to verify a token.
     ///
-    /// Clients wait only if the token's key is unknown. Old keys are replaced by one of the clients that need them, while
-    /// others go on with the old ones.
+    /// Clients wait only if the token's key is unknown. Stale keys are refreshed during one client's authentication,
+    /// while other clients keep using the cached keys.
     pub(crate) async fn prepare(&self, source: &KeySource, token: &str) {
         let Ok(header) = decode_header(token) else { return };
         let set = self.set(&source.url);
@@ -87,7 +87,7 @@ impl JsonWebKeys {
         let header = decode_header(token).map_err(|error| TokenRejection::new(error.to_string()))?;
         let keys = self.set(&source.url).keys.load_full();
         let mut reason = format!("{} has no key with the id {:?}", source.url, header.kid);
-        // The claims have rules of their own.
+        // Verify only the signature: the caller validates the claims.
         let mut validation = Validation::new(header.alg);
         validation.required_spec_claims.clear();
         (validation.validate_exp, validation.validate_aud) = (false, false);

@@ -1,10 +1,10 @@
-//! What the request handlers of brokers and controllers share.
+//! Code shared by the request handlers of brokers and controllers.
 //!
 //! - [`Connection`] decodes the header of each request, and hands the response back to `net`.
 //! - [`Admission`] limits expensive requests.
 //! - [`Authorization`] has the rights of a request's client.
 //! - [`authentication`] lets clients of SASL listeners log in first; [`SaslListener`] has the configuration.
-//! - [`JsonWebKeys`] are the keys that sign the tokens of OAUTHBEARER.
+//! - [`JsonWebKeys`] are the keys that sign OAUTHBEARER tokens.
 //! - [`inter_broker_channel`] and [`controller_channel`] are how a node itself connects to others, [`UserListener`]
 //!   how users of its console do.
 //! - [`FileSlice`] is a part of a response that is sent from a file, [`ListResponse`] a response with one long list.

@@ -10,12 +10,12 @@ use crate::FileSlice;
 
 /// Size limit in bytes of such a response: librdkafka rejects larger ones (`receive.message.max.bytes`).
 const MAX_BYTES: usize = 100_000_000;
-/// Responses up to this size in bytes grow side by side; only one at a time grows beyond it.
+/// Responses up to this size in bytes are built concurrently; only one at a time may grow larger.
 const FREE_BYTES: usize = 1 << 20;
 /// The permit to grow beyond [`FREE_BYTES`].
 static LARGE: Semaphore = Semaphore::const_new(1);
 
-/// Error message beside POLICY_VIOLATION, the error of elements beyond the size limit.
+/// Error message sent with POLICY_VIOLATION, the error of elements beyond the size limit.
 pub const TOO_LARGE: &str = "The response has reached its size limit; request fewer entries at a time.";
 
 /// A response with one list. Create it, [`push`](Self::push) each element, and [`finish`](Self::finish). Once it

@@ -22,12 +22,12 @@ const SIGNED_TOKENS: [&str; 2] = [
 const UNSECURED_TOKENS: &str =
     "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 
-/// The rules for the tokens of OAUTHBEARER.
+/// The rules for OAUTHBEARER tokens.
 #[derive(Clone, Debug)]
 pub(crate) enum TokenRules {
-    /// They have no signature.
+    /// Tokens are unsigned.
     Unsecured(UnsecuredTokenRules),
-    /// They are signed with one of these keys.
+    /// Tokens are signed with one of these keys.
     Signed(KeySource, SignedTokenRules),
 }
 
@@ -46,7 +46,7 @@ pub struct SaslListener {
     pub(crate) mechanisms: Vec<Mechanism>,
     /// The login module of PLAIN, which has the passwords.
     plain: Option<LoginModule>,
-    /// The rules for the tokens of OAUTHBEARER.
+    /// The rules for OAUTHBEARER tokens.
     pub(crate) token_rules: Option<TokenRules>,
     pub(crate) kerberos: Option<KerberosRules>,
     /// `connections.max.reauth.ms` of each mechanism.
@@ -135,7 +135,7 @@ impl SaslListener {
     }
 }
 
-/// The key of the class that verifies clients; Java's own cannot be loaded.
+/// The configuration key for the class that verifies clients. Custom Java classes cannot be loaded.
 const CALLBACK_HANDLER: &str = "sasl.server.callback.handler.class";
 
 fn callback_handler<'a>(config: &'a NodeConfig, listener: &str, mechanism: Mechanism) -> Option<&'a str> {
@@ -190,7 +190,8 @@ fn kerberos_rules(config: &NodeConfig, listener: &str) -> Result<KerberosRules, 
     Ok(KerberosRules { login: kerberos_login(config, listener)?, short_namer })
 }
 
-/// Returns the Kerberos principal of this node on a listener, with which it also connects to that of other nodes.
+/// Returns the Kerberos principal of this node on a listener. It is also used to connect to the same listener on other
+/// nodes.
 pub(crate) fn kerberos_login(config: &NodeConfig, listener: &str) -> Result<KerberosLogin, String> {
     if !kerberos::IS_SUPPORTED {
         return Err(format!(

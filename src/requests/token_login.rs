@@ -1,4 +1,4 @@
-//! Reads how this node gets its tokens of OAUTHBEARER (`OAuthBearerLoginModule`).
+//! Reads the configuration of this node's OAUTHBEARER login (`OAuthBearerLoginModule`).
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use security::bearer_login::{RefreshRules, TokenRequest, UnsecuredTokens};
 
 use crate::sasl_listener::{login_module, oauthbearer_value};
 
-/// The key of the class that gets the tokens; Java's own cannot be loaded.
+/// The configuration key for the class that retrieves tokens. Custom Java classes cannot be loaded.
 const CALLBACK_HANDLER: &str = "sasl.login.callback.handler.class";
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
-/// The keys for a signed statement in place of a secret.
+/// The configuration keys for a signed JWT assertion, the alternative to a client secret.
 const ASSERTIONS: [&str; 2] = ["assertion.file", "assertion.claim.iss"];
 
 /// Returns the login of this node on a listener.
@@ -58,7 +58,7 @@ fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String
     if let Some(key) = ASSERTIONS.into_iter().find(|key| text(key).is_some()) {
         return Err(format!("sasl.oauthbearer.{key} is not supported, but a client secret is"));
     }
-    // The options of the login module are the old place.
+    // Fall back to the login module's options, where older configurations set these values.
     let value = |key: &str, option: &str| text(key).or_else(|| options.get(option).map(String::as_str));
     let required = |key: &str, option: &str| {
         let value = value(key, option).filter(|value| !value.trim().is_empty());

@@ -19,7 +19,7 @@ pub struct NewUser {
     pub credential: ScramCredential,
 }
 
-/// Parses an argument such as `SCRAM-SHA-256=[name=alice,password=secret]`. `random_salt` is used if it has no salt.
+/// Parses an argument such as `SCRAM-SHA-256=[name=alice,password=secret]`. The salt defaults to `random_salt`.
 ///
 /// # Errors
 /// The argument is invalid; the message says why.

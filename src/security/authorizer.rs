@@ -7,7 +7,7 @@ use metadata::Acls;
 use model::KafkaPrincipal;
 use model::acl::{Acl, AclOperation, AclPermissionType, PatternType, ResourceType, WILDCARD};
 
-/// The configuration of the authorizer. The ACLs are arguments.
+/// The configuration of the authorizer. The ACLs are passed to each call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Authorizer {
     super_users: BTreeSet<String>,
@@ -19,11 +19,11 @@ pub struct Authorizer {
 pub struct Client {
     /// Its principal, as `Type:Name`.
     principal: String,
-    /// Its address, as ACLs have it.
+    /// Its address, in the format that ACLs use.
     host: String,
 }
 
-/// The reason of a decision, as the audit log has it.
+/// The reason for a decision, as recorded in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// The principal is a super user.
@@ -108,7 +108,7 @@ impl Authorizer {
     /// Reads `super.users` and `allow.everyone.if.no.acl.found`.
     ///
     /// # Errors
-    /// A super user has no type, with Kafka's message.
+    /// A super user has no principal type. The error message is the same as Kafka's.
     pub fn new(super_users: Option<&str>, allow_everyone: Option<&str>) -> Result<Self, String> {
         let names = super_users.unwrap_or_default().split(';').map(str::trim).filter(|name| !name.is_empty());
         let super_users = names.map(|name| match name.contains(':') {
@@ -123,8 +123,8 @@ impl Authorizer {
 
     /// Returns the rule that decides whether the client may do `operation` on a resource.
     ///
-    /// An ACL that denies wins over all that allow. Without a matching ACL the operation is denied if any ACL covers the
-    /// resource, also one of another principal.
+    /// A DENY ACL overrides any ALLOW ACL. If no ACL matches, the operation is denied as long as some ACL covers the
+    /// resource, even one for another principal.
     pub fn authorize(
         &self,
         acls: &Acls,
@@ -145,8 +145,8 @@ impl Authorizer {
         }
     }
 
-    /// Returns true if the client may do `operation` on any resource of this type: idempotent producers need to write to
-    /// some topic (`Authorizer.authorizeByResourceType`).
+    /// Returns true if the client may do `operation` on at least one resource of this type. For example, an idempotent
+    /// producer needs Write on some topic (`Authorizer.authorizeByResourceType`).
     pub fn authorize_any(
         &self,
         acls: &Acls,
@@ -154,7 +154,7 @@ impl Authorizer {
         operation: AclOperation,
         resource_type: ResourceType,
     ) -> bool {
-        // Super users may do everything; so may all where no ACL exists.
+        // Probe with a dummy name, as Kafka does: this covers super users and `allow.everyone.if.no.acl.found`.
         if self.authorize(acls, client, operation, (resource_type, "hardcode")).is_allowed() {
             return true;
         }
@@ -194,13 +194,13 @@ struct Search<'a> {
     resource: (ResourceType, &'a str),
     /// The last ACL that allows the operation.
     allow: Option<&'a Acl>,
-    /// Any ACL covers the resource, also one of another principal.
+    /// True if some ACL covers the resource, even one for another principal.
     is_covered: bool,
 }
 
 impl<'a> Search<'a> {
-    /// Goes through the ACLs from a name on to shorter prefixes of the resource's name. Returns the first one that denies
-    /// the operation.
+    /// Scans the ACLs, starting at `name` and moving to ever shorter prefixes of the resource name. Returns the first
+    /// ACL that denies the operation.
     ///
     /// An ACL for `*` does not apply to resources whose names start with `*`, as in Apache Kafka.
     fn scan(&mut self, acls: &'a Acls, name: &str, first_pattern: PatternType) -> Option<&'a Acl> {
@@ -223,7 +223,7 @@ impl<'a> Search<'a> {
                     continue;
                 }
             } else if !(is_literal && acl.resource_name == WILDCARD) {
-                // All names between this one and the common prefix differ from the resource's at the same place.
+                // Skip to the common prefix: no name in between can be a prefix of the resource name.
                 candidates = acls.starting_at(first(common));
                 continue;
             }
@@ -239,8 +239,8 @@ impl<'a> Search<'a> {
         None
     }
 
-    /// Returns true if the ACL is about the operation. To be allowed to read, write, delete or alter includes to describe;
-    /// to be denied does not.
+    /// Returns true if the ACL applies to the operation. Allowing Read, Write, Delete or Alter also allows Describe;
+    /// denying them does not deny Describe.
     fn has_operation(&self, acl: &Acl) -> bool {
         use AclOperation::*;
         let is_allow = acl.permission_type == AclPermissionType::Allow;

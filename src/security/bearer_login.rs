@@ -1,4 +1,4 @@
-//! The tokens of OAUTHBEARER with which this node authenticates to others (KIP-255, KIP-768).
+//! The OAUTHBEARER tokens that this node uses to authenticate to other nodes (KIP-255, KIP-768).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -31,7 +31,7 @@ impl BearerToken {
     /// Reads the times in a token, without a check of its signature (`ClientJwtValidator`).
     ///
     /// # Errors
-    /// The token is malformed, or has no end.
+    /// The token is malformed, or has no expiry time.
     pub fn new(value: &str) -> Result<Self, String> {
         let value = value.trim();
         let claims = match value.split('.').collect::<Vec<_>>()[..] {
@@ -45,21 +45,21 @@ impl BearerToken {
     }
 }
 
-/// The rules that say when a token is replaced (`ExpiringCredentialRefreshConfig`).
+/// The token refresh settings (`ExpiringCredentialRefreshConfig`).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RefreshRules {
-    /// `sasl.login.refresh.window.factor`: the share of the lifetime after which it is replaced.
+    /// `sasl.login.refresh.window.factor`: the fraction of its lifetime after which a token is refreshed.
     pub window_factor: f64,
-    /// `sasl.login.refresh.window.jitter`: the largest random addition to the share.
+    /// `sasl.login.refresh.window.jitter`: the maximum random jitter added to that fraction.
     pub window_jitter: f64,
     /// `sasl.login.refresh.min.period.seconds`.
     pub min_period_seconds: i64,
-    /// `sasl.login.refresh.buffer.seconds`: the time before the end in which none is replaced.
+    /// `sasl.login.refresh.buffer.seconds`: a token is refreshed at least this long before it expires.
     pub buffer_seconds: i64,
 }
 
 impl RefreshRules {
-    /// Returns the time at which a new token is replaced, in milliseconds since 1970. `random` is between 0 and 1.
+    /// Returns when to refresh a newly obtained token, in milliseconds since 1970. `random` is between 0 and 1.
     pub fn refresh_at_ms(&self, token: &BearerToken, now: Timestamp, random: f64) -> i64 {
         let (now, end) = (now.0, token.expires_at_ms);
         let share = self.window_factor + self.window_jitter * random;
@@ -67,7 +67,7 @@ impl RefreshRules {
         let earliest = now.saturating_add(self.min_period_seconds.saturating_mul(1_000));
         let latest = end.saturating_sub(self.buffer_seconds.saturating_mul(1_000));
         match earliest > latest {
-            // The lifetime is too short for both.
+            // The remaining lifetime cannot fit both the minimum period and the buffer, so ignore them.
             true => after(now),
             false => after(token.issued_at_ms.unwrap_or(now)).clamp(earliest, latest),
         }
@@ -129,7 +129,7 @@ impl UnsecuredTokens {
     }
 }
 
-/// Returns the elements of a list, which begins with their separator.
+/// Splits a list whose first character is the separator.
 fn list(value: &str) -> Value {
     let mut rest = value.chars();
     match rest.next() {
@@ -154,7 +154,7 @@ impl fmt::Debug for TokenRequest {
 }
 
 impl TokenRequest {
-    /// Builds the request. As by Apache Kafka's brokers, the texts are sent as they are.
+    /// Builds the request. The id, secret and scope are not URL-encoded, as in Apache Kafka's brokers.
     pub fn new(id: &str, secret: &str, scope: Option<&str>) -> Self {
         let authorization = format!("Basic {}", STANDARD.encode(format!("{}:{}", id.trim(), secret.trim())));
         let scope = scope.map(str::trim).filter(|scope| !scope.is_empty()).map(|scope| format!("&scope={scope}"));
@@ -164,7 +164,7 @@ impl TokenRequest {
     /// Returns the token in the response (`JwtResponseParser`).
     ///
     /// # Errors
-    /// There is none.
+    /// The response contains no token.
     pub fn token(response: &str) -> Result<String, String> {
         let response: Value = serde_json::from_str(response).map_err(|error| error.to_string())?;
         let tokens = ["access_token", "id_token"].into_iter().filter_map(|name| response.get(name)?.as_str());

@@ -14,7 +14,7 @@ use crate::AuthenticatedUser;
 /// The claims in a token.
 pub type Claims = serde_json::Map<String, Value>;
 
-/// Java's decoder for URLs.
+/// A base64url decoder that behaves like Java's.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &URL_SAFE,
     GeneralPurposeConfig::new()
@@ -147,7 +147,7 @@ pub struct SignedTokenRules {
     pub principal_claim: String,
     /// `sasl.oauthbearer.scope.claim.name`.
     pub scope_claim: String,
-    /// `sasl.oauthbearer.expected.audience`. If it is empty, the token must not be for an audience.
+    /// `sasl.oauthbearer.expected.audience`. If empty, tokens that name an audience are rejected.
     pub audiences: Vec<String>,
     /// `sasl.oauthbearer.expected.issuer`.
     pub issuer: Option<String>,
@@ -237,7 +237,7 @@ impl SignedTokenRules {
     }
 }
 
-/// Returns a claim. One that is null is missing.
+/// Returns a claim. A null claim counts as missing.
 fn claim<'a>(claims: &'a Claims, name: &str) -> Option<&'a Value> {
     claims.get(name).filter(|value| !value.is_null())
 }

@@ -6,7 +6,7 @@ use sha2::Sha512;
 
 /// Returns the HMAC of a token, whose base64 form is the password for SCRAM (`DelegationTokenManager.createHmac`).
 pub fn delegation_token_hmac(secret: &str, token_id: &str) -> Bytes {
-    // Keys of HMAC may have any length.
+    // Cannot fail: HMAC accepts keys of any length.
     let Ok(mac) = Hmac::<Sha512>::new_from_slice(secret.as_bytes()) else { return Bytes::new() };
     Bytes::copy_from_slice(&mac.chain_update(token_id).finalize().into_bytes())
 }

@@ -95,7 +95,7 @@ impl fmt::Display for LoginModule {
 /// Parses a configuration with one login module.
 ///
 /// # Errors
-/// The syntax is invalid, or there is another number of modules.
+/// The syntax is invalid, or there is not exactly one module.
 pub fn parse(text: &str) -> Result<LoginModule, JaasError> {
     let mut tokens = Tokens(text.chars().peekable());
     let mut modules = Vec::new();

@@ -18,7 +18,7 @@ pub struct KerberosLogin {
     pub principal: String,
     /// The file with its key; `None` is the one in `krb5.conf`.
     pub keytab: Option<String>,
-    /// The name of the service that all nodes are, such as `kafka`.
+    /// The Kerberos service name that all nodes run as, such as `kafka`.
     pub service: String,
 }
 
@@ -94,7 +94,7 @@ impl KerberosShortNamer {
     /// Returns the short name of a principal such as `alice@EXAMPLE.COM`.
     ///
     /// # Errors
-    /// The principal is malformed, no rule applies, or the result is no short name.
+    /// The principal is malformed, no rule applies, or the result is not a valid short name.
     pub fn short_name(&self, principal: &str, default_realm: &str) -> Result<String, String> {
         let Some((name, realm)) = principal.split_once('@') else { return Ok(principal.to_owned()) };
         let mut parts = vec![realm];

@@ -3,13 +3,13 @@
 //! - [`Authorizer`] decides by the ACLs in the metadata whether a client may do an operation.
 //! - [`SaslServer`] evaluates the tokens of a client that authenticates, [`SaslClient`] produces them.
 //! - [`scram`] derives the credentials that the metadata log stores.
-//! - [`bearer_token`] has the rules for the tokens of OAUTHBEARER, [`bearer_login`] those for the tokens of this node.
+//! - [`bearer_token`] validates the OAUTHBEARER tokens of clients; [`bearer_login`] handles this node's own tokens.
 //! - [`jaas`] parses the login modules in `sasl.jaas.config`, which have the passwords of PLAIN.
-//! - [`SslPrincipalMapper`] makes the names of clients with a certificate, [`KerberosShortNamer`] those of clients with a
-//!   Kerberos principal.
+//! - [`SslPrincipalMapper`] maps certificate subjects to user names; [`KerberosShortNamer`] does the same for Kerberos
+//!   principals.
 //! - [`add_scram`] parses the users of a new cluster.
 //!
-//! Random numbers and stored credentials are arguments.
+//! The caller supplies random numbers and stored credentials.
 
 pub mod add_scram;
 mod authorizer;

@@ -1,4 +1,4 @@
-//! Names of clients with a certificate: `ssl.principal.mapping.rules` (`SslPrincipalMapper`, KIP-371).
+//! Maps certificate subjects to user names: `ssl.principal.mapping.rules` (`SslPrincipalMapper`, KIP-371).
 //!
 //! ```text
 //! RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/L, DEFAULT
@@ -105,8 +105,8 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Replaces references such as `$1`, as Java does: `$12` is group 1 and a 2 if there is no group 12. A reference to no
-/// group stays as it is.
+/// Expands references such as `$1`, as Java does: if there is no group 12, `$12` is group 1 followed by a literal 2. A
+/// reference to a nonexistent group is left unchanged.
 pub(crate) fn expand(replacement: &str, found: &Captures<'_>) -> String {
     let mut expanded = String::new();
     let mut rest = replacement;

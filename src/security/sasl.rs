@@ -32,12 +32,12 @@ pub trait Credentials {
     /// Returns the SCRAM credential of a user.
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential>;
 
-    /// Returns the SCRAM credential of a delegation token, and whom it authenticates.
+    /// Returns the SCRAM credential of a delegation token, and the user that the token authenticates.
     fn delegation_token(&self, _: ScramMechanism, _token_id: &str) -> Option<(ScramCredential, AuthenticatedUser)> {
         None
     }
 
-    /// Returns the user of a token of OAUTHBEARER.
+    /// Validates an OAUTHBEARER token and returns its user.
     ///
     /// # Errors
     /// The token is rejected.
@@ -51,7 +51,7 @@ pub trait Credentials {
 pub struct AuthenticatedUser {
     /// The name of the user.
     pub name: String,
-    /// The end of the credential, in milliseconds since 1970; `None` if it has none.
+    /// The expiry time of the credential, in milliseconds since 1970; `None` if it never expires.
     pub expires_at_ms: Option<i64>,
     /// True if the credential is a delegation token.
     pub by_delegation_token: bool,
@@ -92,10 +92,10 @@ pub enum Evaluation {
 /// Why an authentication fails.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SaslError {
-    /// The client may read the reason.
+    /// A failure whose reason is safe to send to the client.
     #[error("{0}")]
     Rejected(String),
-    /// The reason might reveal which users exist, so that the client must not read it.
+    /// A failure whose reason is withheld from the client, because it could reveal which users exist.
     #[error("invalid credentials")]
     InvalidCredentials,
 }
@@ -137,8 +137,8 @@ impl Mechanism {
 }
 
 impl SaslServer {
-    /// Starts an authentication. `nonce` is a random string that no other authentication has. Returns `None` for GSSAPI,
-    /// which needs more than decisions.
+    /// Starts an authentication. `nonce` must be random and unique. Returns `None` for GSSAPI, which needs I/O and is
+    /// implemented in the `kerberos` crate.
     pub fn new(mechanism: Mechanism, nonce: String) -> Option<Self> {
         match mechanism {
             Mechanism::Plain => Some(Self::Plain),

@@ -34,7 +34,7 @@ pub struct ScramCredential {
     pub iterations: i32,
 }
 
-/// A password, hashed with a salt. It is as good as the password itself.
+/// A salted password hash. It is enough to log in, so it is as sensitive as the password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SaltedPassword(pub Bytes);
 
@@ -109,7 +109,7 @@ impl ScramMechanism {
 }
 
 fn hmac<M: Mac + KeyInit>(key: &[u8], message: &[u8]) -> Vec<u8> {
-    // Keys of HMAC may have any length.
+    // Cannot fail: HMAC accepts keys of any length.
     let Ok(mac) = M::new_from_slice(key) else { return Vec::new() };
     mac.chain_update(message).finalize().into_bytes().to_vec()
 }

@@ -1,4 +1,4 @@
-//! The offset checkpoints of a log directory: one offset a partition, as text (`OffsetCheckpointFile`).
+//! The offset checkpoints of a log directory: one offset per partition, as text (`OffsetCheckpointFile`).
 
 mod directory;
 

@@ -94,7 +94,7 @@ pub struct Log {
     is_sealed_dirty: AtomicBool,
     /// The checkpoints of the log directory, and this log's key in them.
     checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
-    /// Incremented before each truncation. Flushes and reads that overlap with one are void.
+    /// Incremented before each truncation. A flush or copy step that overlaps a truncation discards its result.
     truncations: AtomicU64,
     /// The offset up to which the log is compacted, or -1.
     cleaner_checkpoint: AtomicI64,
@@ -190,7 +190,7 @@ impl Log {
 
     /// The last stable offset: the high watermark, or the first offset of the oldest open transaction if that is lower.
     pub fn last_stable_offset(&self) -> Offset {
-        // In this order: a transaction that begins in between is above this high watermark.
+        // Read the high watermark first: a transaction that begins between the two reads starts at or above it.
         let high_watermark = self.high_watermark().0;
         let unstable = self.first_unstable.load(Ordering::Acquire).max(self.start_offset().0);
         Offset(unstable.min(high_watermark))
@@ -226,8 +226,8 @@ impl Log {
         }
     }
 
-    /// Returns the end offset of `epoch`, or of the next lower epoch in the log, with that epoch; -1 and -1 if `epoch`
-    /// is later than the latest one (`LeaderEpochFileCache.endOffsetFor`).
+    /// Returns the largest epoch in the log up to `epoch`, and its end offset; -1 for both if `epoch` is later than the
+    /// latest one (`LeaderEpochFileCache.endOffsetFor`).
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         let end = self.end_offset();
         self.epochs.read().end_offset_for(epoch, end)
@@ -243,7 +243,7 @@ impl Log {
         self.epochs.read().latest_epoch()
     }
 
-    /// Why the disk failed under the log, if it did. The log directory must go offline then.
+    /// The disk failure that took the log offline, if any. The whole log directory must then go offline.
     pub fn disk_failure(&self) -> Option<&str> {
         self.failure.get().filter(|failure| !failure.is_corruption).map(|failure| failure.reason.as_str())
     }

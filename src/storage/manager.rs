@@ -129,7 +129,7 @@ struct Hosted {
 #[derive(Debug)]
 struct Deleted {
     path: PathBuf,
-    /// `None` if it was deleted before this start.
+    /// `None` if the log was deleted before the broker started.
     log: Option<Arc<Log>>,
     dir: Arc<LogDir>,
     due: Timestamp,
@@ -143,7 +143,7 @@ struct Unopened {
 }
 
 impl LogManager {
-    /// Returns the log of a partition, also if its directory is offline.
+    /// Returns the log of a partition, even if its directory is offline.
     pub fn get(&self, at: &TopicPartition) -> Option<Arc<Log>> {
         self.logs.read().get(at).map(|hosted| hosted.log.clone())
     }
@@ -193,7 +193,7 @@ impl LogManager {
         changed
     }
 
-    /// Returns whether a directory is offline.
+    /// Returns whether any directory is offline.
     pub fn has_offline(&self) -> bool {
         self.dirs().any(|dir| !dir.is_online())
     }
@@ -235,7 +235,7 @@ impl LogManager {
             // The log was deleted meanwhile, or the broker is shutting down.
             StorageError::Closed => {}
             StorageError::Corrupt(reason) => {
-                // Clients retry the read, and each time would log an error.
+                // Log the corruption only once: clients keep retrying the read.
                 if log.mark_corrupt() {
                     tracing::error!(
                         partition = %at, dir = %log.dir().display(), reason,

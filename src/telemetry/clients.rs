@@ -19,15 +19,15 @@ use crate::{Kind, Page};
 use payload::{DataPoint, Series};
 pub use subscription::{ClientInfo, Subscription};
 
-/// Limit for clients; the one that has been silent for longest makes room (`ClientMetricsManager.CACHE_MAX_SIZE`).
+/// The maximum number of clients; the longest idle one is evicted (`ClientMetricsManager.CACHE_MAX_SIZE`).
 const MAX_CLIENTS: usize = 16_384;
 /// Limit for the series of one client. Further ones are dropped.
 const MAX_SERIES: usize = 500;
 /// Limit for the series of all clients together. Further ones are dropped.
 const MAX_TOTAL_SERIES: usize = 100_000;
-/// A silent client is forgotten after three push intervals, but not before this time, in milliseconds.
+/// An idle client expires after three push intervals or this many milliseconds, whichever is longer.
 const MIN_EXPIRY_MS: i64 = 60_000;
-/// The push interval of clients without a subscription, and the longest one for all others, in milliseconds.
+/// The push interval of clients without a subscription, and the upper bound for all others, in milliseconds.
 pub const DEFAULT_INTERVAL_MS: i32 = 300_000;
 /// The metric prefix that stands for all metrics.
 const ALL: &str = "*";
@@ -222,7 +222,7 @@ impl ClientTelemetry {
 }
 
 impl State {
-    /// Returns the number of series that may be added. Silent clients make room.
+    /// Returns the number of series that may still be added. Near the limit, evicts expired clients first.
     fn room(&mut self, now: Timestamp) -> usize {
         let count = |state: &Self| state.clients.values().map(|client| client.series.len()).sum::<usize>();
         if count(self) + MAX_SERIES > MAX_TOTAL_SERIES {
@@ -266,7 +266,7 @@ impl Client {
         if self.is_terminating {
             return Err(ErrorCode::InvalidRequest);
         }
-        // The first push may come sooner: clients spread theirs over the interval.
+        // The first push may come early, because clients add jitter to it.
         let interval_ms = i64::from(self.subscription.interval_ms);
         let is_due =
             self.last_get > self.last_push || self.last_push.is_none_or(|last| now.ms_since(last) >= interval_ms);

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// A counter since the start of the node (`Meter`, of which Prometheus derives the rates).
+/// A total since the node started. It replaces Kafka's `Meter`: Prometheus derives the rates.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 

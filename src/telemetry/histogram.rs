@@ -11,23 +11,23 @@ pub const QUANTILES: [(&str, f64); 6] =
 
 /// Each power of two has this many buckets, so a quantile is at most 1/16 too high.
 const BUCKETS_PER_POWER: u32 = 16;
-/// Durations from 2^27 microseconds (134 seconds) on share one bucket.
+/// Durations of 2^27 microseconds (134 seconds) or more share one bucket.
 const MAX_POWER: u32 = 27;
 const BUCKETS: usize = ((MAX_POWER - 3) * BUCKETS_PER_POWER + 1) as usize;
 
-/// A histogram that many threads record into. Count and sum are those since the start. The quantiles are those of recent
-/// durations: since the last call of [`Histogram::forget`] but one.
+/// A histogram that many threads record into. Count and sum are cumulative. The quantiles cover the current and the
+/// previous window; [`Histogram::forget`] starts a new window.
 #[derive(Debug)]
 pub struct Histogram {
     count: Counter,
     sum_us: Counter,
-    /// The recent durations and those before.
+    /// The buckets of the current and the previous window.
     recent: [Box<[AtomicU32; BUCKETS]>; 2],
-    /// The one of `recent` that is recorded into.
+    /// The index of the current window in `recent`.
     current: AtomicBool,
 }
 
-/// The figures of a histogram, in milliseconds.
+/// A snapshot of a histogram, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Summary {
     /// The number of durations since the start.
@@ -59,14 +59,14 @@ impl Histogram {
         self.recent[usize::from(self.current.load(Relaxed))][bucket(us)].fetch_add(1, Relaxed);
     }
 
-    /// Returns the figures.
+    /// Returns the count, the sum and the quantiles.
     pub fn summary(&self) -> Summary {
         let counts: Vec<u64> = (0..BUCKETS)
             .map(|at| self.recent.iter().map(|buckets| u64::from(buckets[at].load(Relaxed))).sum())
             .collect();
         let total: u64 = counts.iter().sum();
         let quantile = |quantile: f64| {
-            // The number of durations up to the quantile, at least one.
+            // The rank of the quantile, at least 1.
             let wanted = ((total as f64 * quantile).ceil() as u64).max(1);
             let mut seen = 0;
             let at = counts.iter().position(|count| {
@@ -82,7 +82,7 @@ impl Histogram {
         }
     }
 
-    /// Drops the durations before the last call from the quantiles.
+    /// Starts a new window, and drops the oldest one from the quantiles.
     pub fn forget(&self) {
         let next = !self.current.load(Relaxed);
         self.recent[usize::from(next)].iter().for_each(|bucket| bucket.store(0, Relaxed));

@@ -1,8 +1,8 @@
 //! The metrics of a node, without I/O and clocks.
 //!
 //! - [`metrics`] declares every metric once, by the name of its MBean in Apache Kafka.
-//! - Code that runs for each request records into [`RequestTimes`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`]: a few atomic
-//!   additions. Everything else is read from the state of the node when the metrics are collected.
+//! - Per-request code records into [`RequestTimes`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost
+//!   of a few atomic additions. Everything else is read from the node's state at scrape time.
 //! - [`clients`] takes the metrics that clients push.
 //! - [`Page`] writes the collected values in the text format of Prometheus.
 

@@ -1,12 +1,12 @@
 //! All metrics, each declared once.
 //!
-//! Those of Apache Kafka have the names of its MBeans, from which [`Metric::name`] derives the names in Prometheus. Others
-//! have their names in Prometheus only: those of `kafka_exporter`, of every process, and Ottla's own.
+//! Apache Kafka's metrics are declared by MBean name, from which [`Metric::name`] derives the Prometheus name. The
+//! others have only a Prometheus name: `kafka_exporter` metrics, standard process metrics, and Ottla's own.
 
 /// A metric.
 #[derive(Debug)]
 pub struct Metric {
-    /// The meaning of its values.
+    /// The metric type.
     pub kind: Kind,
     /// `DOMAIN:type=TYPE,name=NAME` for an MBean, `DOMAIN:type=TYPE[ATTRIBUTE]` for an attribute of one, or else the name
     /// in Prometheus.
@@ -15,7 +15,7 @@ pub struct Metric {
     pub help: &'static str,
 }
 
-/// The meaning of a metric's values.
+/// A Prometheus metric type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// A number that only increases while the node runs.
@@ -26,7 +26,7 @@ pub enum Kind {
     Summary,
 }
 
-/// How the names in Prometheus derive from those of MBeans. Each dashboard for Apache Kafka relies on one of them.
+/// A scheme that maps MBean names to Prometheus names. Every Kafka dashboard assumes one of these schemes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Naming {
     /// The JMX exporter with Strimzi's rules: `kafka_server_brokertopicmetrics_messagesin_total`.
@@ -41,7 +41,7 @@ pub enum Naming {
 }
 
 impl Naming {
-    /// Returns the naming with this name in `ottla.metrics.naming`.
+    /// Parses a value of `ottla.metrics.naming`.
     pub fn from_name(name: &str) -> Option<Self> {
         match name {
             "strimzi" => Some(Self::Strimzi),
@@ -92,13 +92,13 @@ impl Metric {
         format!("{domain}_{}_{name}", naming.bean(bean)).replace(['.', '-'], "_").to_lowercase()
     }
 
-    /// Returns the name of the values of single topics. Only Bitnami's rules give their sum another name.
+    /// Returns the name of the per-topic series. It differs from the name of the all-topics total only for Bitnami.
     pub(crate) fn name_by_topic(&self, naming: Naming) -> String {
         let name = self.name(naming);
         if naming == Naming::Bitnami { name.replacen("_total_", "_", 1) } else { name }
     }
 
-    /// Returns the `name` of an MBean with the JMX attribute that has its value.
+    /// Applies Bitnami's rules to an MBean's `name`. Most names get the JMX attribute, such as `Count`, as a suffix.
     fn bitnami_name(&self, domain: &str, name: &str) -> String {
         let attribute = match name {
             "RequestHandlerAvgIdlePercent" => "OneMinuteRate",

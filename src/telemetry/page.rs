@@ -25,18 +25,18 @@ pub struct Family<'a> {
 type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl Page {
-    /// Starts a page whose metrics have these names.
+    /// Starts a page that uses this metric naming scheme.
     pub fn new(naming: Naming) -> Self {
         Self { naming, text: String::new() }
     }
 
-    /// Starts the values of a metric.
+    /// Starts a metric family.
     pub fn family(&mut self, metric: &Metric) -> Family<'_> {
         let name = metric.name(self.naming);
         Family { page: self, name, kind: metric.kind, help: metric.help, has_header: false }
     }
 
-    /// Adds the sum of a metric over all topics, and starts the values of single topics.
+    /// Adds the total of a metric over all topics, and starts the family of per-topic series.
     pub fn topic_family(&mut self, metric: &Metric, sum: f64) -> Family<'_> {
         let name = metric.name_by_topic(self.naming);
         let mut family = self.family(metric);
@@ -44,7 +44,7 @@ impl Page {
         Family { has_header: family.name == name, name, ..family }
     }
 
-    /// Starts the values of a metric that clients have pushed.
+    /// Starts the family of a metric that clients have pushed.
     pub(crate) fn client_family(&mut self, name: &str, kind: Kind) -> Family<'_> {
         Family { page: self, name: name.to_owned(), kind, help: "Pushed by clients (KIP-714).", has_header: false }
     }
@@ -67,7 +67,7 @@ impl Family<'_> {
         self.write("", labels, None, value);
     }
 
-    /// Adds the figures of a histogram.
+    /// Adds a histogram as a Prometheus summary.
     pub fn add_summary(&mut self, labels: Labels<'_>, summary: &Summary) {
         self.write_header();
         for ((quantile, _), value) in QUANTILES.iter().zip(summary.quantiles_ms) {

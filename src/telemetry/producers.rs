@@ -1,15 +1,15 @@
-//! The clients that write to each topic, which no tool can see from outside.
+//! Tracks the clients that write to each topic. Kafka's standard APIs do not expose this.
 
 use std::net::IpAddr;
 
 use model::{KafkaPrincipal, Timestamp, cut};
 use parking_lot::Mutex;
 
-/// The maximum number of clients of a topic; the one that has been silent for longest makes room.
+/// The maximum number of clients tracked per topic; the longest idle one is evicted.
 const MAX_PRODUCERS: usize = 50;
 /// The maximum length of a text from a client, in bytes.
 const MAX_TEXT: usize = 200;
-/// Records are counted in the present interval and the one before it, in milliseconds.
+/// The length of a window, in milliseconds. Rates cover the current and the previous window.
 const INTERVAL_MS: i64 = 30_000;
 
 /// The clients that write to a topic.
@@ -18,7 +18,7 @@ pub struct TopicProducers(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The number of the present interval.
+    /// The index of the current window.
     interval: i64,
     producers: Vec<TopicProducer>,
 }
@@ -81,7 +81,7 @@ impl TopicProducers {
 impl State {
     fn advance(&mut self, now: Timestamp) {
         let interval = now.0.div_euclid(INTERVAL_MS);
-        // A request may have read the clock before the one that locked the topic first.
+        // Never move backwards: requests read the clock before taking the lock, so times may arrive out of order.
         if interval <= self.interval {
             return;
         }
@@ -128,8 +128,8 @@ impl TopicProducer {
             && self.principal.principal_type == cut(&client.principal.principal_type, MAX_TEXT)
     }
 
-    /// Returns what the client wrote lately, and in how many milliseconds: between half a minute and a minute, or less
-    /// if its first write was later.
+    /// Returns what the client wrote recently, and the length of that period in milliseconds: 30 to 60 seconds, or less
+    /// for a new client.
     pub fn recent(&self, now: Timestamp) -> (Produced, i64) {
         let mut produced = self.before;
         produced.add(self.present);

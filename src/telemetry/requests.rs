@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::{Histogram, Summary};
 
-/// The parts of the time that the requests of one API take, in the order in which they pass.
+/// The request latency of one API, broken down into consecutive stages.
 #[derive(Debug, Default)]
 pub struct RequestTimes {
     /// From the arrival of the last byte until the request is handled: it waits for memory, or for earlier requests.
@@ -17,7 +17,7 @@ pub struct RequestTimes {
     pub response_queue: Histogram,
     /// Until the client's socket has taken the last byte.
     pub response_send: Histogram,
-    /// All of them.
+    /// The total over all stages.
     pub total: Histogram,
 }
 
@@ -41,13 +41,13 @@ impl RequestMetrics {
     /// The number of slots.
     pub const SLOTS: usize = 128;
 
-    /// Returns the times of a slot; `None` if there is no such slot. Its histograms take memory from the first call on.
+    /// Returns the times of a slot; `None` if there is no such slot. The histograms are allocated on first use.
     pub fn of(&self, slot: usize) -> Option<Arc<RequestTimes>> {
         Some(self.0.get(slot)?.get_or_init(Arc::default).clone())
     }
 
-    /// Returns the slots that were used, with the figures in the order of the fields of [`RequestTimes`]. With `forgets`,
-    /// the next quantiles are without the times before the last such call, see [`Histogram::forget`].
+    /// Returns the summaries of each used slot, in the field order of [`RequestTimes`]. With `forgets`, also starts a
+    /// new quantile window: see [`Histogram::forget`].
     pub fn collect(&self, forgets: bool) -> Vec<(usize, [Summary; 6])> {
         let used = self.0.iter().enumerate().filter_map(|(slot, times)| Some((slot, times.get()?)));
         let summary = |histogram: &Histogram| {

@@ -67,7 +67,7 @@ impl TopicMetrics {
 }
 
 impl BrokerTopicMetrics {
-    /// Returns the counters of a topic. Each of its partitions keeps them.
+    /// Returns the counters of a topic. Each of its partitions holds a reference to them.
     pub fn of(&self, topic: &str) -> Arc<TopicMetrics> {
         let mut topics = self.topics.lock();
         if let Some(metrics) = topics.present.get(topic) {

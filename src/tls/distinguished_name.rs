@@ -8,7 +8,7 @@ use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::der::{Decode, Encode, Tag, Tagged};
 use x509_cert::ext::pkix::SubjectAltName;
 
-/// Attributes that have a name. All others are written as numbers, with their value in hexadecimal.
+/// The attributes that are written by name. All others are written as an OID, with their value in hexadecimal.
 const NAMES: &[(&str, &str)] = &[
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -32,7 +32,7 @@ pub fn distinguished_name(certificate: &[u8]) -> Option<String> {
     Some(parts.join(","))
 }
 
-/// Returns the alternative names in a certificate in DER, each as its DER.
+/// Returns the subject alternative names of a DER certificate, each DER-encoded.
 pub fn subject_alternative_names(certificate: &[u8]) -> BTreeSet<Vec<u8>> {
     let names = Certificate::from_der(certificate).ok().and_then(|certificate| {
         let extension = certificate.tbs_certificate().get_extension::<SubjectAltName>();

@@ -8,9 +8,9 @@ use ureq::tls::{RootCerts, TlsConfig};
 
 use crate::settings::cryptography;
 
-/// A larger document is an error.
+/// The maximum size of a response body.
 const MAX_BYTES: u64 = 1 << 20;
-/// The characters of a response with an error that are reported.
+/// The maximum number of characters quoted from an error response.
 const MAX_REASON: usize = 300;
 const TIMEOUT: Duration = Duration::from_secs(10);
 

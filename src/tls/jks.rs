@@ -87,7 +87,7 @@ fn java_chars(password: &str) -> Vec<u8> {
 }
 
 impl EncryptedKey {
-    /// Decrypts the key, which is PKCS#8 then. Returns `None` if the password is wrong.
+    /// Decrypts the key to PKCS#8. Returns `None` if the password is wrong.
     pub(crate) fn decrypt(&self, password: &str) -> Option<Vec<u8>> {
         let mut reader = SliceReader::new(&self.0).ok()?;
         let protected = reader.sequence(|info| {

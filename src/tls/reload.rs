@@ -1,6 +1,6 @@
-//! Exchange of certificates without a restart (`SslFactory.reconfigure`, KIP-226). Before a handshake, the configuration
-//! is read again if it was altered, or if a file of it has changed. Apache Kafka needs an IncrementalAlterConfigs request
-//! in both cases.
+//! Certificate rotation without a restart (`SslFactory.reconfigure`, KIP-226). Before a handshake, the TLS
+//! configuration is reloaded if a setting or a store file has changed. Apache Kafka needs an IncrementalAlterConfigs
+//! request in both cases.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -13,25 +13,25 @@ use rustls::pki_types::CertificateDer;
 use crate::settings::Settings;
 use crate::{TlsError, distinguished_name, subject_alternative_names};
 
-/// The configuration of a node, which may be replaced.
+/// The node's current configuration, swapped at each dynamic change.
 pub type SharedConfig = Arc<ArcSwap<NodeConfig>>;
 
-/// Files are checked for changes at most once in this time, in milliseconds.
+/// The minimum interval between checks for changed files, in milliseconds.
 const CHECK_INTERVAL_MS: i64 = 1_000;
 
-/// The keys with the names of files.
+/// The configuration keys whose values are file paths.
 const FILES: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
 
-/// The TLS configuration of one side, with the certificate that it shows.
+/// A client or server TLS configuration, with the certificate that it presents.
 pub(crate) struct Loaded<T> {
     pub(crate) tls: Arc<T>,
     pub(crate) certificate: Option<CertificateDer<'static>>,
 }
 
-/// Reads the configuration of one side.
+/// Loads a client or server TLS configuration.
 type Read<T> = fn(&Settings<'_>) -> Result<Loaded<T>, TlsError>;
 
-/// A TLS configuration that follows its files and keys.
+/// A TLS configuration that is reloaded when its files or settings change.
 pub(crate) struct Reloading<T> {
     config: SharedConfig,
     listener: String,
@@ -106,8 +106,8 @@ fn stamps(settings: &Settings<'_>) -> [Option<FileStamp>; 2] {
     FILES.map(|key| host::fs::stamp(settings.text(key)?).ok())
 }
 
-/// Returns an error if the new certificate is for somebody else: a mistake would lock all clients out
-/// (`SslFactory.CertificateEntries.ensureCompatible`).
+/// Rejects a new certificate that changes the subject or drops an alternative name, unless the settings allow it. The
+/// wrong certificate would lock out all clients (`SslFactory.CertificateEntries.ensureCompatible`).
 fn is_compatible<T>(settings: &Settings<'_>, before: &Loaded<T>, after: &Loaded<T>) -> Result<(), String> {
     let (Some(before), Some(after)) = (&before.certificate, &after.certificate) else { return Ok(()) };
     let is_allowed = |key: &str| settings.flag(key);

@@ -40,7 +40,7 @@ fn read(settings: &Settings<'_>) -> Result<Loaded<ServerConfig>, TlsError> {
     let builder =
         ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&settings.protocols()?)?;
     let client_auth = match settings.config.listeners.protocol(settings.listener).has_sasl() {
-        // Clients have a password: only a key with the listener's prefix asks for a certificate too
+        // On SASL_SSL listeners, only a listener-prefixed `ssl.client.auth` requests a client certificate
         // (`ChannelBuilders.create`).
         true => settings.config.own_listener_value(settings.listener, "ssl.client.auth").and_then(Value::as_str),
         false => settings.text("ssl.client.auth"),

@@ -8,19 +8,19 @@ use rustls::crypto::{CryptoProvider, ring};
 
 use crate::TlsError;
 
-/// Reads the keys of one listener: those with its prefix, or else those of the node.
+/// The settings of one listener: listener-prefixed keys override node-wide keys.
 pub(crate) struct Settings<'a> {
     pub(crate) config: &'a NodeConfig,
     pub(crate) listener: &'a str,
 }
 
 impl Settings<'_> {
-    /// Returns a text; `None` if it is neither set nor has a default.
+    /// Returns a string setting; `None` if it is not set and has no default.
     pub(crate) fn text(&self, key: &str) -> Option<&str> {
         self.config.listener_value(self.listener, key)?.as_str()
     }
 
-    /// Returns a switch; false if it is not set.
+    /// Returns a boolean setting; false if it is not set.
     pub(crate) fn flag(&self, key: &str) -> bool {
         self.config.listener_value(self.listener, key).and_then(Value::as_bool).unwrap_or(false)
     }
@@ -46,7 +46,7 @@ impl Settings<'_> {
         }
     }
 
-    /// Returns the cryptography with the cipher suites in `ssl.cipher.suites`; all of them if it is empty.
+    /// Returns a crypto provider limited to `ssl.cipher.suites`. An empty list enables all cipher suites.
     pub(crate) fn provider(&self) -> Result<Arc<CryptoProvider>, TlsError> {
         let mut provider = cryptography();
         let enabled = self.list("ssl.cipher.suites");
@@ -63,7 +63,7 @@ impl Settings<'_> {
     }
 }
 
-/// Returns all cipher suites.
+/// Returns the crypto provider with all cipher suites.
 #[allow(deprecated, reason = "`ring` has no post-quantum algorithms, which Java does not have either")]
 pub(crate) fn cryptography() -> CryptoProvider {
     ring::default_provider()

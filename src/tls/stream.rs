@@ -10,7 +10,7 @@ use rustls::Connection;
 
 /// Bytes that are read from the socket at once: two records of the largest size.
 const READ: usize = 32 << 10;
-/// Most bytes that are encrypted at once, so that one connection does not block a thread of the runtime for long.
+/// The maximum number of bytes encrypted at once, so that one connection does not block a runtime thread for long.
 const MAX_WRITE: usize = 256 << 10;
 
 /// The alert `certificate_required` as an unencrypted record of TLS 1.2.
@@ -37,7 +37,7 @@ pub struct ReadHalf {
     received: BytesMut,
     /// Number of decrypted bytes that are not read yet.
     decrypted: usize,
-    /// The peer has announced the end of its stream. It may wait for ours, and keep the connection open meanwhile.
+    /// True once the peer has sent `close_notify`. It may keep the connection open while it waits for ours.
     has_ended: bool,
     session: Arc<Session>,
 }
@@ -71,7 +71,7 @@ pub(crate) async fn handshake(stream: Stream, connection: Connection) -> io::Res
             return Err(ErrorKind::UnexpectedEof.into());
         }
         if let Err(error) = read.decrypt() {
-            // The alert has the reason for the peer.
+            // Send the alert, so that the peer learns why the handshake failed.
             let _ = session.send_alert().await;
             return Err(error);
         }
@@ -81,19 +81,19 @@ pub(crate) async fn handshake(stream: Stream, connection: Connection) -> io::Res
 }
 
 impl Session {
-    /// Sends all that is encrypted, in order.
+    /// Flushes all pending TLS records, in order.
     async fn send(&self) -> io::Result<()> {
         let _sending = self.sending.lock().await;
         self.send_in_order().await
     }
 
-    /// Sends all that is encrypted. The caller holds `sending`.
+    /// Flushes all pending TLS records. The caller holds `sending`.
     async fn send_in_order(&self) -> io::Result<()> {
         self.send_bytes(&self.take_encrypted()?).await
     }
 
-    /// Sends the reason for which a handshake has failed. For a missing certificate, rustls has an alert of TLS 1.3 only;
-    /// clients of TLS 1.2 get the one that Java sends.
+    /// Sends the alert for a failed handshake. For a missing certificate, rustls uses `certificate_required`, which
+    /// exists only in TLS 1.3; TLS 1.2 clients get `bad_certificate` instead, as from Java.
     async fn send_alert(&self) -> io::Result<()> {
         let mut alert = self.take_encrypted()?;
         if alert == CERTIFICATE_REQUIRED {
@@ -126,7 +126,7 @@ impl ReadHalf {
         if self.decrypted == 0 && !self.has_ended { self.socket.readable().await } else { Ok(()) }
     }
 
-    /// Waits until the peer has closed the connection or its sending half, also while bytes are unread. Completes only
+    /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Completes only
     /// on Linux. Cancel-safe.
     pub async fn closed(&self) {
         self.socket.closed().await;
@@ -140,8 +140,8 @@ impl ReadHalf {
             }
             self.decrypt()?;
             if self.decrypted == 0 && self.session.tls.lock().wants_write() {
-                // Rare, such as the response to a request for new keys. This call may be cancelled, but a record must
-                // not be sent in part only.
+                // A read occasionally requires a write, such as the reply to a key update. Send it from a separate
+                // task, so that cancelling this call cannot leave a TLS record half sent.
                 let session = self.session.clone();
                 host::task::spawn(async move { _ = session.send().await });
             }
@@ -156,15 +156,14 @@ impl ReadHalf {
         Ok(len)
     }
 
-    /// Returns true if nothing was received that is not read yet, and the peer has not closed the connection as far as
-    /// this node knows.
+    /// Returns true if there is no unread data and the peer is not known to have closed the connection.
     pub fn is_quiet(&self) -> bool {
         let mut byte = [0];
         let read = self.socket.try_read(&mut &mut byte[..]);
         self.decrypted == 0 && !self.has_ended && read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
-    /// Waits for bytes from the socket, without a buffer. Returns 0 at the end of the stream. Cancel-safe.
+    /// Reads from the socket, allocating a buffer only once it is readable. Returns 0 at end of stream. Cancel-safe.
     async fn receive(&mut self) -> io::Result<usize> {
         loop {
             self.socket.readable().await?;
@@ -199,8 +198,8 @@ impl ReadHalf {
 }
 
 impl WriteHalf {
-    /// Writes some of the bytes and returns how many. They have reached the socket then. After a cancelled call the
-    /// connection must be closed.
+    /// Writes some of the bytes and returns how many, once they have reached the socket. Not cancel-safe: close the
+    /// connection after a cancelled call.
     pub async fn write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let _sending = self.0.sending.lock().await;
         let written = {
@@ -228,10 +227,10 @@ impl WriteHalf {
 
     /// Announces the end of the stream.
     pub(crate) fn close_notify(&self) {
-        // Otherwise a write was interrupted, and the peer cannot read any further.
+        // Skip the alert if a write is in progress: the peer could not parse it after a partial record.
         if let Ok(_sending) = self.0.sending.try_lock() {
             self.0.tls.lock().send_close_notify();
-            // As much as the socket accepts: the connection ends in any case.
+            // Best effort, without blocking: the connection is closing anyway.
             if let Ok(encrypted) = self.0.take_encrypted() {
                 let _ = self.0.socket.try_write(&encrypted);
             }

@@ -1,5 +1,5 @@
-//! Verification of certificates. Like Java, accepts a certificate that is itself in the trust store, even if it is marked
-//! as an authority: `openssl req -x509` creates such ones.
+//! Certificate verification. Like Java, accepts a certificate that is itself in the trust store even if it is marked as
+//! a CA, as certificates from `openssl req -x509` are.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use x509_cert::der::Decode;
 #[derive(Debug)]
 pub(crate) struct Verifier<V: ?Sized> {
     trusted: Vec<CertificateDer<'static>>,
-    /// The certificate must have the name of the host.
+    /// True if host name verification is enabled.
     checks_names: bool,
     chains: Arc<V>,
 }
@@ -28,7 +28,7 @@ fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, Erro
     Ok(roots.into())
 }
 
-/// Returns the verifier of a listener. Clients may have no certificate unless `is_required`.
+/// Returns the verifier of a listener. A client certificate is optional unless `is_required`.
 pub(crate) fn of_clients(
     trusted: Vec<CertificateDer<'static>>,
     is_required: bool,
@@ -119,7 +119,7 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
     ) -> Result<ServerCertVerified, Error> {
         use CertificateError::{NotValidForName, NotValidForNameContext};
         match self.chains.verify_server_cert(certificate, intermediates, name, ocsp_response, now) {
-            // The chain is verified before the name.
+            // Safe to accept: the name is checked after the chain, so a name error means that the chain is valid.
             Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) if !self.checks_names => {
                 Ok(ServerCertVerified::assertion())
             }

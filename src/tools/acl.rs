@@ -27,7 +27,7 @@ pub enum Command {
     Add {
         #[command(flatten)]
         acls: AddArgs,
-        /// Only lists the ACLs.
+        /// Shows the ACLs that would be added, and changes nothing.
         #[arg(long)]
         dry_run: bool,
     },
@@ -35,11 +35,11 @@ pub enum Command {
     Remove {
         #[command(flatten)]
         filter: FilterArgs,
-        /// Only lists the ACLs.
+        /// Shows the ACLs that would be removed, and changes nothing.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Explains whether a client may do an operation on a resource, with the ACL that decides.
+    /// Explains whether a client may perform an operation on a resource, and shows the deciding ACL.
     Why(why::WhyArgs),
 }
 
@@ -65,13 +65,13 @@ pub struct AclList {
 pub struct ListedAcl {
     /// The type of the resource, such as `TOPIC`.
     pub resource_type: &'static str,
-    /// The name of the resource, or its start.
+    /// The resource name, or a prefix of it.
     pub resource_name: String,
     /// `LITERAL` or `PREFIXED`.
     pub pattern_type: &'static str,
     /// The principal.
     pub principal: String,
-    /// The address from which it connects, or `*`.
+    /// The client address that the ACL applies to, or `*`.
     pub host: String,
     /// The operation, such as `READ`.
     pub operation: &'static str,

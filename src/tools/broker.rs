@@ -18,7 +18,7 @@ use crate::report::{Report, Table};
 pub enum Command {
     /// Lists the registered brokers.
     List,
-    /// Moves all replicas from brokers to the others, so that they can be shut down for good.
+    /// Moves all replicas off the given brokers, so that the brokers can be decommissioned.
     Drain {
         /// The ids of the brokers.
         #[arg(required = true, value_name = "ID")]
@@ -55,7 +55,7 @@ pub struct ListedBroker {
     pub address: String,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// True if it does not run, or has not loaded its logs yet.
+    /// True if the broker is fenced: it is down, or has not loaded its logs yet.
     pub is_fenced: bool,
     /// The number of partitions that it leads.
     pub leaders: usize,
@@ -116,7 +116,7 @@ async fn log_bytes(cluster: &mut Cluster, id: i32) -> Option<i64> {
 
 async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &ExecuteArgs) -> Result<Report, ToolError> {
     let drained: BTreeSet<i32> = drained.iter().copied().collect();
-    // First, so that no new topic gets a replica there meanwhile.
+    // Cordon first, so that no new topic places a replica on these brokers during the drain.
     if cordon && !args.dry_run {
         for id in &drained {
             let changes = [("cordoned.log.dirs".to_owned(), Some("*".to_owned()))];
@@ -126,7 +126,7 @@ async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &Exec
     let mut others = partition::brokers(cluster).await?;
     others.retain(|id, _| !drained.contains(id));
     let all = state::read(cluster, None).await?;
-    // Includes the partitions that an earlier command moves away.
+    // Includes partitions that an earlier reassignment is still moving off these brokers.
     let is_affected = |it: &&state::PartitionState| it.replicas.iter().any(|id| drained.contains(id));
     let affected: Vec<state::PartitionState> = all.iter().filter(is_affected).cloned().collect();
     let plan = partition::relocate(&affected, &all, &others, &drained, None).map_err(ToolError::Usage)?;

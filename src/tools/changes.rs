@@ -1,4 +1,4 @@
-//! The output of commands that change several things: what became of each.
+//! The output of commands that change several resources: one result per resource.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -14,7 +14,7 @@ pub struct Changes {
     changes: Vec<Change>,
 }
 
-/// A thing that was to be changed.
+/// The result for one resource.
 #[derive(Debug, Serialize, JsonSchema)]
 struct Change {
     /// Its name, such as that of a topic.
@@ -30,7 +30,7 @@ impl Changes {
         Self { is_dry_run, changes: Vec::new() }
     }
 
-    /// Adds a thing that was to be changed.
+    /// Records the result for one resource.
     pub fn add(&mut self, name: impl Into<String>, result: Result<(), ToolError>) {
         let error = result.as_ref().err().map(ErrorReport::from);
         self.changes.push(Change { name: name.into(), error });

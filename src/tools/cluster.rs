@@ -16,11 +16,11 @@ use wire::client::ClientRequest;
 use crate::error::{self, ToolError};
 use crate::options::Options;
 
-/// Time limit for connecting, and for each response. Brokers with a limit of their own respond before.
+/// Timeout for connecting, and for each response. Longer than `TIMEOUT_MS`, so that the broker times out first.
 const TIMEOUT: Duration = Duration::from_secs(35);
-/// Time that brokers and the controller have for a change, in milliseconds.
+/// The timeout sent in admin requests, in milliseconds.
 pub const TIMEOUT_MS: i32 = 30_000;
-/// Interval between attempts, while the cluster elects a leader or a coordinator.
+/// The retry backoff while the cluster elects a leader or a coordinator.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A cluster. Requests are sent in the newest version that both sides support.
@@ -45,19 +45,19 @@ pub enum CoordinatorType {
 }
 
 impl Cluster {
-    /// Connects to the first broker that accepts.
+    /// Connects to the first reachable bootstrap broker.
     ///
     /// # Errors
-    /// None accepts, an address is invalid, or the file of `--command-config` is.
+    /// No broker is reachable, or an address or the `--command-config` file is invalid.
     pub async fn connect(options: &Options) -> Result<Self, ToolError> {
         let channel = channel::read(options.command_config.as_deref()).map_err(ToolError::Usage)?;
         Self::open(options.bootstrap_server.clone(), channel).await
     }
 
-    /// Connects to the first of these addresses that accepts, as `HOST:PORT`.
+    /// Connects to the first reachable one of these `HOST:PORT` addresses.
     ///
     /// # Errors
-    /// None accepts, or the login is rejected.
+    /// No broker is reachable, or the login is rejected.
     pub async fn open(addresses: Vec<String>, channel: ChannelBuilder) -> Result<Self, ToolError> {
         let bootstrap = connect_to_first(&addresses, &channel).await?;
         Ok(Self { channel, addresses, bootstrap, brokers: BTreeMap::new(), connections: BTreeMap::new() })
@@ -111,7 +111,7 @@ impl Cluster {
     pub async fn connect_to(&mut self, id: i32) -> Result<Connection, ToolError> {
         let (host, port) = self.address(id).await?;
         let connection = connect(&host, port, &self.channel).await;
-        // A broker may return with another address.
+        // Drop the cached address on failure: the broker may restart with a different one.
         connection.inspect_err(|_| drop(self.brokers.remove(&id)))
     }
 
@@ -136,8 +136,8 @@ impl Cluster {
         Ok(metadata.brokers.iter().map(|broker| broker.node_id.0).collect())
     }
 
-    /// Sends a request to a broker, and again while it loads what the request needs. `code` returns the error code of a
-    /// response.
+    /// Sends a request to a broker, and retries while the broker is still loading. `code` extracts the error code from
+    /// a response.
     ///
     /// # Errors
     /// As for [`Cluster::call_broker`].
@@ -157,8 +157,8 @@ impl Cluster {
         }
     }
 
-    /// Sends a request to the coordinator of a group or a transactional id, and again while it is loading or has moved.
-    /// `code` returns the error code of a response.
+    /// Sends a request to the coordinator of a group or a transactional id, and retries while the coordinator is
+    /// loading or has moved. `code` extracts the error code from a response.
     ///
     /// # Errors
     /// As for [`Cluster::coordinator`] and [`Cluster::call_broker`].
@@ -183,7 +183,7 @@ impl Cluster {
     /// Returns the broker that coordinates a group or a transactional id. Waits while there is none yet.
     ///
     /// # Errors
-    /// There is none within the time limit, or the client may not know it.
+    /// No coordinator is available before the timeout, or the client is not authorized.
     pub async fn coordinator(&mut self, kind: CoordinatorType, key: &str) -> Result<i32, ToolError> {
         let key = StrBytes::from_string(key.to_owned());
         let request =
@@ -253,7 +253,7 @@ fn port(port: i32) -> Result<u16, ToolError> {
     u16::try_from(port).map_err(|_| ToolError::Connection(format!("a broker has the port {port}")))
 }
 
-/// Returns the time at which a request has failed, or an attempt is the last one.
+/// Returns the deadline for a request, or a series of retries, that starts now.
 pub fn deadline() -> Instant {
     monotonic().plus(TIMEOUT)
 }

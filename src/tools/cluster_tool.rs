@@ -19,7 +19,7 @@ use crate::report::Report;
 pub enum Command {
     /// Lists the problems of the cluster, each with what to do about it. The exit code is 1 if there are any.
     Health(health::HealthArgs),
-    /// Describes the metadata quorum: the active controller, the voters, and how far each node has copied the metadata.
+    /// Describes the metadata quorum: the active controller, the voters, and the replication lag of each node.
     Quorum,
     /// Lists, upgrades and downgrades the features of the cluster, such as the metadata version.
     #[command(subcommand)]

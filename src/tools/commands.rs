@@ -28,18 +28,18 @@ enum Command {
     Acl(acl::Command),
 }
 
-/// Runs a command with the rights of the connection, such as `group seek billing --to-earliest`. It runs to its end, even if
-/// nothing waits for it any more.
+/// Runs a command, such as `group seek billing --to-earliest`, with the permissions of the connection. The command runs
+/// to completion even if the caller stops waiting.
 ///
-/// Some options read files of this machine. So texts of a user must not become options: pass them as `--option=TEXT`, or
-/// after `--`.
+/// Some options read local files, so user input must never be parsed as an option: pass it as `--option=TEXT`, or after
+/// `--`.
 ///
 /// # Errors
 /// The arguments are invalid, or the command fails as a whole. Failures of its parts are in the output.
 pub async fn run(mut cluster: Cluster, words: &[String]) -> Result<Report, ToolError> {
     let command = Command::try_parse_from(words).map_err(|error| {
         let message = error.to_string();
-        // Hints about options follow after an empty line.
+        // Drop clap's usage hints, which follow the first empty line.
         let message = message.split("\n\n").next().unwrap_or_default();
         ToolError::Usage(message.trim_start_matches("error: ").to_owned())
     })?;

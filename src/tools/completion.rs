@@ -17,7 +17,7 @@ use crate::options::Options;
 
 /// The environment variable that asks for candidates.
 const VARIABLE: &str = "OTTLA_COMPLETE";
-/// Time for the cluster to respond. The shell waits.
+/// The timeout for the cluster's response. Short, because the shell blocks meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The options of `ottla completion`.
@@ -61,7 +61,7 @@ pub fn groups() -> ArgValueCandidates {
     ArgValueCandidates::new(|| names(group::names))
 }
 
-/// Returns the names that the cluster on the command line has; none if it does not respond.
+/// Lists names from the cluster given on the command line; none if the cluster does not respond.
 fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>) -> Vec<CompletionCandidate> {
     let words: Vec<String> = std::env::args().collect();
     let options = Options {

@@ -22,9 +22,9 @@ pub use resource::{Configs, Resource, ResourceType, alter, describe, describe_al
 /// The commands of `ottla config`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Lists all configurations in the metadata: those of topics, brokers, groups and client metrics.
+    /// Lists all dynamic configurations of topics, brokers, groups and client metrics.
     List,
-    /// Shows configurations with the source of each value. Without keys, those that are not defaults.
+    /// Shows configurations with the source of each value. If no key is given, shows all non-default ones.
     Get {
         #[command(flatten)]
         resources: ResourceArgs,
@@ -71,7 +71,7 @@ pub enum Command {
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = true)]
 pub struct ResourceArgs {
-    /// A topic; may be repeated, as the other options of this kind.
+    /// A topic. May be repeated, like the other options that take a name or id.
     #[arg(long, value_name = "TOPIC")]
     topic: Vec<String>,
     /// A broker.
@@ -176,7 +176,7 @@ async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all
     Ok(report(resources, described, is_shown))
 }
 
-/// Shows what the metadata has, so nothing of `server.properties`. Apache Kafka 4.0 does not list groups.
+/// Lists dynamic configurations only, not values from `server.properties`. Apache Kafka 4.0 does not list groups.
 async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     let metadata = cluster.call(&MetadataRequest::default().with_topics(None)).await?;
     let topics = metadata.topics.iter().filter_map(|topic| topic.name.as_ref());
@@ -232,8 +232,8 @@ async fn change(
     Ok(results.report("changed"))
 }
 
-/// Changes one resource. Brokers ignore the removal of a key that is not set, which may be misspelled, so it is an error
-/// here, as in `ConfigCommand`.
+/// Changes one resource. Removing a key that is not set is an error, as in `ConfigCommand`: the key may be misspelled,
+/// and the broker would silently ignore it.
 async fn change_one(
     cluster: &mut Cluster,
     resource: &Resource,
@@ -253,7 +253,7 @@ async fn change_one(
     alter(cluster, resource, changes, is_dry_run).await
 }
 
-/// Returns true if the resource has the value itself, not from another source.
+/// Returns true if the value is set on the resource itself, rather than inherited.
 fn is_set_on(resource: &Resource, config: &DescribeConfigsResourceResult) -> bool {
     let own = match resource.kind {
         ResourceType::Topic => 1,
@@ -266,7 +266,7 @@ fn is_set_on(resource: &Resource, config: &DescribeConfigsResourceResult) -> boo
     config.config_source == own
 }
 
-/// Returns a value for people.
+/// Formats a value for display.
 fn text(value: Option<&str>) -> String {
     value.map_or("(null)".to_owned(), |value| if value.is_empty() { "\"\"".to_owned() } else { value.to_owned() })
 }

@@ -41,7 +41,7 @@ pub struct ConsumeArgs {
     /// The same as `--from earliest`.
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
-    /// Ends at this position, which `--from` explains: `latest` is the present end. By default it waits for more records.
+    /// Stops at this position, given as for `--from`; `latest` is the current end. By default, waits for more records.
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     until: Option<Position>,
     /// Ends after this number of records.
@@ -97,7 +97,7 @@ impl Run for ConsumeArgs {
                     }
                 })
                 .await?;
-            // A reader that closes the pipe early, such as `head`, is no failure.
+            // It is not an error if the reader, such as `head`, closes the pipe early.
             if !print(&out) || progress == Progress::Ended {
                 break;
             }
@@ -107,7 +107,7 @@ impl Run for ConsumeArgs {
     }
 }
 
-/// Prints records to stdout. Returns false if nobody reads them.
+/// Prints records to stdout. Returns false if stdout is closed.
 fn print(records: &[u8]) -> bool {
     let mut out = io::stdout().lock();
     out.write_all(records).and_then(|()| out.flush()).is_ok()

@@ -106,8 +106,8 @@ pub fn check(code: i16, message: Option<&str>) -> Result<(), ToolError> {
     }
 }
 
-/// Returns true for the errors that end by themselves: a leader or a coordinator is being elected, or loads, or brokers do
-/// not know of a change yet.
+/// Returns true for retriable errors: a leader or coordinator is being elected or is loading, or a metadata change has
+/// not reached all brokers yet.
 pub fn is_transient(code: i16) -> bool {
     use ErrorCode as E;
     let transient = [
@@ -134,7 +134,7 @@ pub fn is_transient(code: i16) -> bool {
     ErrorCode::from_code(code).is_some_and(|code| transient.contains(&code))
 }
 
-/// Prints an error of the arguments as JSON, for programs that asked for it with `--json`.
+/// Prints a usage error as JSON, for `--json`.
 pub fn print_usage_error(message: &str) {
     ToolError::Usage(message.trim_start_matches("error: ").trim_end().to_owned()).print(true);
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 /// Replaces `\n`, `\r`, `\t`, `\0`, `\\` and `\xHH`.
 ///
 /// # Errors
-/// Another character follows a backslash.
+/// The text contains an unknown escape sequence.
 pub fn unescape(text: &str) -> Result<Bytes, String> {
     let mut out = Vec::new();
     let mut rest = text.as_bytes();

@@ -102,7 +102,7 @@ pub async fn select(
     Ok(selected)
 }
 
-/// Returns the numbers of partitions by topic.
+/// Groups partition indexes by topic.
 pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> BTreeMap<TopicName, Vec<i32>> {
     let mut topics = BTreeMap::<TopicName, Vec<i32>>::new();
     for partition in partitions {
@@ -114,8 +114,8 @@ pub fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) ->
 /// The result for each partition of a request.
 pub type Results<T> = BTreeMap<TopicPartition, Result<T, ToolError>>;
 
-/// Sends a request to the leaders of partitions, and again to new leaders. `request` makes it for the partitions of one
-/// leader, `results` returns their error codes and results from a response.
+/// Sends a request to the leader of each partition, and retries after leader changes. `request` builds the request for
+/// one leader's partitions; `results` extracts their error codes and results from a response.
 ///
 /// # Errors
 /// A broker cannot be reached.
@@ -143,7 +143,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
         for (leader, partitions) in by_leader {
             let response = match cluster.call_broker(leader, &request(by_topic(&partitions))).await {
                 Ok(response) => response,
-                // There may soon be another leader.
+                // Retry: a new leader may be elected soon.
                 Err(ToolError::Connection(_)) if monotonic() < deadline => {
                     missing.extend(partitions);
                     continue;

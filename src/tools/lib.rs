@@ -4,7 +4,7 @@
 //! through a [`cluster::Cluster`], and returns a [`report::Report`]. [`Tool::run`] prints the report: text for people, or
 //! one JSON object with `--json`, errors included. Exit codes: 0 success, 1 failure, 2 invalid arguments.
 //!
-//! [`queries`] has what commands find out, for programs that show it in another way.
+//! [`queries`] exposes the data behind the commands, for other front ends such as the console.
 
 mod acl;
 mod broker;
@@ -64,11 +64,11 @@ pub enum Tool {
     Cluster(WithOptions<cluster_tool::Command>),
     /// Shows and changes the configurations of topics, brokers, groups and client metrics.
     Config(WithOptions<configs::Command>),
-    /// Lists, moves and elects the leaders and replicas of partitions.
+    /// Lists partitions, reassigns their replicas, and elects leaders.
     Partition(WithOptions<partition::Command>),
     /// Lists brokers, and moves their replicas away.
     Broker(WithOptions<broker::Command>),
-    /// Lists, adds and removes the users of SCRAM.
+    /// Lists, adds and removes SCRAM users.
     User(WithOptions<user::Command>),
     /// Lists, adds, removes and explains ACLs.
     Acl(WithOptions<acl::Command>),
@@ -76,7 +76,7 @@ pub enum Tool {
     Quota(WithOptions<quota::Command>),
     /// Creates, lists, renews and expires delegation tokens.
     Token(WithOptions<token::Command>),
-    /// Prints and checks the files of logs, without a broker.
+    /// Dumps and verifies log files, without a broker.
     Log(Local<log::LogArgs>),
     /// Finds unknown, invalid, deprecated and ineffective settings in a `server.properties`.
     CheckConfig(Local<check_config::CheckConfigArgs>),

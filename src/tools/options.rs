@@ -20,7 +20,7 @@ pub struct Options {
         default_value = "127.0.0.1:9092"
     )]
     pub bootstrap_server: Vec<String>,
-    /// A properties file of Kafka's clients, with `security.protocol`, `sasl.*` and `ssl.*`.
+    /// A Kafka client properties file, with `security.protocol`, `sasl.*` and `ssl.*`.
     #[arg(long, global = true, value_name = "FILE")]
     pub command_config: Option<PathBuf>,
     /// Prints one JSON object, also for errors.
@@ -48,7 +48,7 @@ impl<C: ClusterCommand> Run for C {
     }
 }
 
-/// The commands of a subject, with the options that all have.
+/// A tool with subcommands, plus the common options.
 #[derive(Debug, clap::Args)]
 pub struct WithOptions<C: clap::Subcommand> {
     #[command(flatten)]
@@ -64,7 +64,7 @@ impl<C: clap::Subcommand + Run> WithOptions<C> {
     }
 }
 
-/// A command that is the only one of its subject, with the options that all have.
+/// A tool without subcommands, plus the common options.
 #[derive(Debug, clap::Args)]
 pub struct Single<C: clap::Args> {
     #[command(flatten)]
@@ -80,7 +80,7 @@ impl<C: clap::Args + Run> Single<C> {
     }
 }
 
-/// Parses the value of an option that sets a key.
+/// Parses a `KEY=VALUE` argument.
 ///
 /// # Errors
 /// The `=` is missing.
@@ -89,7 +89,7 @@ pub fn key_value(text: &str) -> Result<(String, String), String> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-/// Returns true if `value` is among the values of an option that filters a list. Without values, everything is.
+/// Returns true if `filter` contains `value` or is empty.
 pub fn is_selected(value: &str, filter: &[String]) -> bool {
     filter.is_empty() || filter.iter().any(|selected| selected.eq_ignore_ascii_case(value))
 }
@@ -134,7 +134,7 @@ pub fn run(command: impl Run, options: &Options) -> ExitCode {
     let outcome = match host::task::runtime() {
         Ok(runtime) => {
             let outcome = runtime.block_on(command.run(options));
-            // A command that fails does not wait for more input.
+            // Do not wait for blocking tasks: after a failure, one may still be reading stdin.
             runtime.shutdown_background();
             outcome
         }

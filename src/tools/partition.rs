@@ -29,7 +29,7 @@ use state::PartitionState;
 pub enum Command {
     /// Lists partitions with their leaders and replicas.
     List(ListArgs),
-    /// Moves replicas to other brokers or log directories, or changes their number.
+    /// Moves replicas to other brokers or log directories, or changes the replication factor.
     Move(reassign::MoveArgs),
     /// Elects leaders: the preferred ones, or with --unclean any replica.
     Elect(elect::ElectArgs),
@@ -60,7 +60,7 @@ impl Selection {
     /// Returns the selected partitions.
     ///
     /// # Errors
-    /// One does not exist, or partitions of several topics are selected by number.
+    /// A topic or partition does not exist, or `--partition` is used with several topics.
     pub async fn read(&self, cluster: &mut Cluster) -> Result<Vec<PartitionState>, ToolError> {
         if self.topic.len() > 1 && !self.partition.is_empty() {
             return Err(ToolError::Usage("--partition needs exactly one --topic".to_owned()));

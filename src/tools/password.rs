@@ -15,7 +15,7 @@ pub async fn read(user: &str) -> Result<String, ToolError> {
     let password = match HiddenInput::start().map_err(unreadable)? {
         None => line().await?,
         Some(_hidden) => {
-            // A signal must not end the process while the terminal hides the input.
+            // Catch signals, so that the process does not exit with terminal echo turned off.
             let mut stop = Stop::listen().map_err(unreadable)?;
             tokio::select! {
                 biased;

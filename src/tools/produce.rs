@@ -1,8 +1,8 @@
 //! `ottla produce` (`ConsoleProducer`).
 //!
-//! [`LineReader`] makes records from lines, the [`Accumulator`] collects them in one batch after the other for each
-//! partition, and the [`Sender`] has one request in flight to each leader. A batch is sent as soon as its leader is idle:
-//! single lines arrive at once, and many lines in large batches.
+//! [`LineReader`] parses lines into records, the [`Accumulator`] batches them by partition, and the [`Sender`] keeps
+//! one request in flight to each leader. A batch is sent as soon as its leader is idle, so a single line goes out
+//! immediately and bulk input forms large batches.
 
 mod accumulator;
 mod lines;

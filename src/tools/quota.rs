@@ -33,7 +33,7 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Removes quotas; without keys, all of the user, client id or address.
+    /// Removes quotas. If no key is given, removes every quota of the user, client id or address.
     Remove {
         #[command(flatten)]
         entity: EntityArgs,
@@ -46,7 +46,7 @@ pub enum Command {
     },
 }
 
-/// The options that name the clients that a quota is for. A quota may be for a client id of a user.
+/// The options that name a quota entity. A user and a client id may be combined.
 #[derive(Debug, clap::Args)]
 pub struct EntityArgs {
     /// A user.
@@ -70,7 +70,7 @@ pub struct EntityArgs {
 }
 
 impl EntityArgs {
-    /// Returns the types with the names; a default has none.
+    /// Returns the entity as (type, name) pairs. The name of a default entity is `None`.
     fn parts(&self) -> Vec<(&'static str, Option<&str>)> {
         let all = [
             ("user", &self.user, self.user_defaults),
@@ -120,13 +120,13 @@ struct ListedQuota {
     value: f64,
 }
 
-/// A part of the clients' description.
+/// A component of a quota entity.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 struct EntityPart {
     /// `user`, `client-id` or `ip`.
     #[serde(rename = "type")]
     kind: String,
-    /// Null for all without a quota of their own.
+    /// The entity name; null for the default entity.
     name: Option<String>,
 }
 
@@ -140,10 +140,10 @@ async fn list(cluster: &mut Cluster, entity: &EntityArgs) -> Result<Report, Tool
     Ok(Report::new(table.to_string(), &QuotaList { quotas }))
 }
 
-/// Returns the quotas of this entity, and unless `is_strict`, of more special ones.
+/// Returns the quotas of this entity and, unless `is_strict`, those of more specific entities.
 async fn read(cluster: &mut Cluster, entity: &EntityArgs, is_strict: bool) -> Result<Vec<ListedQuota>, ToolError> {
     let component = |(kind, name): (&str, Option<&str>)| {
-        // 0 is this name, 1 the default.
+        // Match type 0 is an exact name, 1 is the default entity.
         let data = ComponentData::default().with_entity_type(string(kind));
         data.with_match_type(i8::from(name.is_none())).with_match(name.map(string))
     };
@@ -193,7 +193,7 @@ async fn alter(
     Ok(changes.report(done))
 }
 
-/// Describes the clients of a quota for people.
+/// Formats a quota entity for display.
 fn describe<'a>(parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> String {
     let part = |(kind, name): (&str, Option<&str>)| match name {
         Some(name) => format!("{kind} {name}"),

@@ -17,7 +17,7 @@ pub struct Report {
 impl Report {
     /// Makes the output of a command. `text` has the lines for people; `json` must be an object.
     pub fn new<T: Serialize + JsonSchema>(text: impl Into<String>, json: &T) -> Self {
-        // Only maps with keys that are no strings cannot be serialized.
+        // Serialization fails only for maps with non-string keys.
         let json = serde_json::to_value(json).unwrap_or_default();
         Self { text: text.into(), json, has_failures: false }
     }
@@ -38,12 +38,12 @@ impl Report {
         self.has_failures
     }
 
-    /// Returns the lines for people.
+    /// Returns the human-readable output.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// Returns the same as a JSON object.
+    /// Returns the output as a JSON object.
     pub fn json(&self) -> &Value {
         &self.json
     }
@@ -63,8 +63,8 @@ pub fn print_json(value: &impl Serialize) {
     print(&serde_json::to_string(value).unwrap_or_default());
 }
 
-/// Prints lines to stdout, with a line break at the end. A reader that closes the pipe early, such as `head`, is no
-/// failure.
+/// Prints lines to stdout, with a final line break. It is not an error if the reader, such as `head`, closes the pipe
+/// early.
 fn print(text: &str) {
     let mut out = std::io::stdout().lock();
     let end = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };

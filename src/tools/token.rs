@@ -23,7 +23,7 @@ use crate::report::{Report, Table};
 pub enum Command {
     /// Creates a token. Its id and its HMAC are user name and password for SCRAM.
     Create {
-        /// The principal that the token stands for, such as User:alice; without it, the one that creates it.
+        /// The owner of the token, such as User:alice; by default, the principal that creates it.
         #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
         owner_principal: Option<KafkaPrincipal>,
         /// A principal that may renew the token, besides the owner; may be repeated.
@@ -47,7 +47,7 @@ pub enum Command {
         #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
         renew_time_period: i64,
     },
-    /// Lets a token expire.
+    /// Expires a token.
     Expire {
         /// The HMAC of the token.
         hmac: String,

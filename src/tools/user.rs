@@ -51,7 +51,7 @@ pub struct SetArgs {
     #[arg(long, default_value_t = MIN_ITERATIONS,
         value_parser = clap::value_parser!(i32).range(i64::from(MIN_ITERATIONS)..=i64::from(MAX_ITERATIONS)))]
     iterations: i32,
-    /// The password, instead of the standard input. Other users of the machine may see it.
+    /// The password, instead of reading it from stdin. Other users of the machine may see it in the process list.
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     password: Option<String>,
 }

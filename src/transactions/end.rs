@@ -1,4 +1,4 @@
-//! EndTxn: commits or aborts a transaction. Clients repeat it until they receive a response, so it must be repeatable.
+//! EndTxn: commits or aborts a transaction. Clients retry it until they receive a response, so it must be idempotent.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::{
 enum End {
     /// The transaction ends now.
     Now,
-    /// The request is a repetition: the transaction has ended that way.
+    /// The request is a retry: the transaction has already ended with the same outcome.
     Repeated,
 }
 
@@ -25,7 +25,7 @@ impl Transactions {
         }
     }
 
-    /// Returns `None` if a new producer id is necessary, but there is none.
+    /// Returns `None` if a new producer id is needed but none is available.
     fn try_end(
         &mut self,
         state: &State,
@@ -62,13 +62,14 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
     version == TransactionVersion::V2 && transaction.producer.is_exhausted()
 }
 
-/// Checks a request of version 2, where the epoch grows with each transaction. A client that did not receive the
-/// response sends the epoch before.
+/// Validates a request under transaction version 2, which bumps the epoch with each transaction. A client that retries
+/// after a lost response sends the previous epoch.
 ///
-/// While markers are written, every request has to wait. It may end the next transaction already, if no partition was
-/// added to that: then it has the producer that becomes valid only after the markers.
+/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS, before its producer is checked. The
+/// request may already be ending the next, empty transaction, with a producer id that becomes valid only once the
+/// markers are written.
 ///
-/// | state | abort, epoch before | abort | commit, epoch before | commit |
+/// | state | abort, previous epoch | abort | commit, previous epoch | commit |
 /// |---|---|---|---|---|
 /// | Empty | fenced | ends | fenced | invalid |
 /// | CompleteAbort | repeated | ends | invalid | invalid |
@@ -95,7 +96,7 @@ fn check(transaction: &Transaction, request: &EndTxn) -> Result<End, ErrorCode> 
     }
 }
 
-/// Checks a request of an earlier version, where the epoch stays the same.
+/// Validates a request under transaction version 0 or 1, where EndTxn does not bump the epoch.
 fn check_v1(transaction: &Transaction, request: &EndTxn) -> Result<End, ErrorCode> {
     if transaction.producer.id != request.producer.id {
         return Err(ErrorCode::InvalidProducerIdMapping);

@@ -74,7 +74,7 @@ pub struct InitProducerId {
     pub id: TransactionalId,
     /// The transaction timeout, in milliseconds.
     pub timeout_ms: i32,
-    /// The producer as the client knows it, if it has been initialized before (KIP-360).
+    /// The client's current producer id and epoch, if it was initialized before (KIP-360).
     pub expected: Option<ProducerIdAndEpoch>,
 }
 
@@ -87,7 +87,7 @@ pub struct Partitions {
     pub producer: ProducerIdAndEpoch,
     /// The partitions.
     pub partitions: BTreeSet<TopicPartition>,
-    /// The protocol of the client.
+    /// The client's transaction version.
     pub version: TransactionVersion,
 }
 
@@ -100,7 +100,7 @@ pub struct EndTxn {
     pub producer: ProducerIdAndEpoch,
     /// True to commit, false to abort.
     pub commit: bool,
-    /// The protocol of the client.
+    /// The client's transaction version.
     pub version: TransactionVersion,
 }
 
@@ -113,7 +113,7 @@ pub enum Response {
     AddPartitions(ErrorCode),
     /// To a broker's AddPartitionsToTxn: an error code for each partition.
     VerifyPartitions(BTreeMap<TopicPartition, ErrorCode>),
-    /// To EndTxn: the producer for the next transaction, which only clients of version 2 receive.
+    /// To EndTxn: the producer id and epoch for the next transaction, sent only under transaction version 2.
     EndTxn(Result<ProducerIdAndEpoch, ErrorCode>),
     /// To DescribeTransactions; `None` if the transactional id is unknown.
     Describe(Option<Arc<Transaction>>),
@@ -148,7 +148,7 @@ pub struct MarkerRequest {
     pub commit: bool,
     /// The partitions that lack their marker.
     pub partitions: BTreeSet<TopicPartition>,
-    /// The protocol of the transaction.
+    /// The transaction version.
     pub version: TransactionVersion,
 }
 

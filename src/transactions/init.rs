@@ -1,4 +1,4 @@
-//! InitProducerId with a transactional id: assigns the producer id, and fences earlier producers by the next epoch
+//! InitProducerId with a transactional id: assigns the producer id, and fences earlier producers by bumping the epoch
 //! (KIP-98, KIP-360).
 
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::{
 enum Init {
     /// The next epoch of the producer id.
     NextEpoch,
-    /// A new producer id, because the epochs of the present one are exhausted.
+    /// A new producer id, because the current id's epochs are exhausted.
     NewProducerId,
-    /// The present epoch: the client repeats a request whose response it did not receive.
+    /// The current epoch: the client is retrying after a lost response.
     Repeated,
 }
 
@@ -28,7 +28,7 @@ impl Transactions {
         }
     }
 
-    /// Returns `None` if a new producer id is necessary, but there is none.
+    /// Returns `None` if a new producer id is needed but none is available.
     fn try_init(
         &mut self,
         state: &State,
@@ -53,7 +53,7 @@ impl Transactions {
             Some(transaction) => match check(transaction, *expected) {
                 Err(error) => return Some(Err(error)),
                 Ok(_) if transaction.state == TransactionState::Ongoing => {
-                    // The client tries again until the transaction is aborted.
+                    // Abort the open transaction first. The client retries until the abort has completed.
                     return self.fence(id, transaction, out).then_some(Err(ErrorCode::ConcurrentTransactions));
                 }
                 Ok(Init::Repeated) => transaction.emptied(*timeout_ms, out.wall),
@@ -91,7 +91,7 @@ impl Transactions {
     }
 }
 
-/// Compares the producer that the client expects with the present one
+/// Compares the producer id and epoch that the client expects with the current ones
 /// (`TransactionCoordinator.prepareInitProducerIdTransit`).
 fn check(transaction: &Transaction, expected: Option<ProducerIdAndEpoch>) -> Result<Init, ErrorCode> {
     let producer = transaction.producer;

@@ -13,8 +13,8 @@
 //! 5. After each event, ask [`Transactions::next_deadline`] when the next [`Event::Tick`] is due.
 //! 6. Send [`Event::Expire`] periodically.
 //!
-//! [`TransactionState`] shows the states of a transaction and their transitions. A transaction is committed once the
-//! record with `PrepareCommit` is: from then on every partition gets its marker, whatever fails.
+//! [`TransactionState`] shows the states of a transaction and their transitions. The commit point of a transaction is
+//! the commit of its `PrepareCommit` record: from then on every partition gets its marker, despite any failure.
 //!
 //! Architecture invariant: an event changes each transactional id at most once, because its records change the
 //! [`State`] only after the event.
@@ -51,7 +51,7 @@ pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 /// A `transactional.id`.
 pub type TransactionalId = Arc<str>;
 
-/// The time until a decision is repeated whose records the log rejected, in milliseconds.
+/// The backoff before retrying a decision after the log rejected its records, in milliseconds.
 const RETRY_MS: i64 = 500;
 
 /// Configuration of a coordinator. The defaults are Kafka's.
@@ -176,7 +176,7 @@ impl Machine for Transactions {
             }
             Event::Settings(settings) => self.settings = settings,
             Event::Loaded => {
-                // Markers cannot be taken back, so they wait for the commit of all loaded records.
+                // Markers cannot be undone, so send them only after all loaded records are committed.
                 scope = Scope::All;
                 self.on_loaded(state, &mut out);
             }
@@ -203,7 +203,8 @@ impl Machine for Transactions {
                 _ => self.timers.cancel(id),
             }
         }
-        // The rejected decision may have requested the producer ids for them.
+        // Fail the requests that wait for producer ids: the allocation may have been dropped with the rejected
+        // decision.
         self.next_allocation = Timestamp::NONE;
         let unavailable = ErrorCode::CoordinatorNotAvailable;
         let respond = |(to, _)| Effect::Response { to, body: Response::InitProducerId(Err(unavailable)) };
@@ -214,7 +215,8 @@ impl Machine for Transactions {
         matches!(event, Event::Request { request: Request::Describe(_) | Request::List, .. })
     }
 
-    /// A partition that was confirmed to belong to a transaction gets its marker, even if the coordinator fails next.
+    /// Responses wait until an earlier coordinator's records for the same transactional id are committed. This way, a
+    /// partition that was confirmed as part of a transaction gets its marker even after another failover.
     fn record_scope(record: &Record) -> Scope {
         scope_of(&record.id)
     }
@@ -250,8 +252,8 @@ impl Transactions {
         }
     }
 
-    /// Handles the requests that waited for producer ids. If there are none, clients have to try again, as while the
-    /// coordinator loads (`RPCProducerIdManager`).
+    /// Handles the requests that waited for producer ids. If no ids were allocated, clients get the same retriable
+    /// error as during a coordinator load (`RPCProducerIdManager`).
     fn on_producer_ids(&mut self, state: &State, ids: Range<i64>, out: &mut Decision) {
         self.next_allocation = Timestamp::NONE;
         let has_ids = !ids.is_empty();
@@ -314,7 +316,7 @@ impl Transactions {
             return self.resume(id, transaction, out);
         }
         if transaction.start.plus_ms(transaction.timeout_ms.into()) > out.wall {
-            // The wall clock was set back, or an append was rejected.
+            // Not timed out yet: the timer fired early because the wall clock was set back or an append was rejected.
             return self.set_timeout(id, transaction, out);
         }
         if !self.fence(id, transaction, out) {

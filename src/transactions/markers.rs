@@ -7,7 +7,7 @@ use model::{ErrorCode, TopicPartition};
 
 use crate::{Decision, Effect, MarkerRequest, MarkerResults, State, Transaction, TransactionalId, Transactions};
 
-/// The time until failed markers are written again, in milliseconds.
+/// The backoff before retrying failed marker writes, in milliseconds.
 const BACKOFF_MS: i64 = 100;
 /// The time after which markers are written again if there was no result, in milliseconds.
 const LOST_MS: i64 = 60_000;
@@ -49,7 +49,7 @@ impl Transactions {
     pub(crate) fn on_markers_written(&mut self, state: &State, written: MarkerResults, out: &mut Decision) {
         let MarkerResults { id, producer, results } = written;
         let Some(transaction) = state.get(&id).filter(|it| it.state.is_prepared() && it.producer == producer) else {
-            return; // The result of an earlier attempt.
+            return; // Ignore the stale result of an earlier attempt.
         };
         let missing = self.markers.missing.entry(id.clone()).or_insert_with(|| transaction.partitions.clone());
         missing.retain(|at| !results.get(at).is_some_and(|error| is_final(*error)));

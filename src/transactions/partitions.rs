@@ -10,8 +10,9 @@ use crate::{Decision, Partitions, State, Transaction, TransactionState, Transact
 impl Transactions {
     /// Adds partitions. The first ones start the transaction, and its timeout.
     ///
-    /// While the markers of the previous transaction are written, every request has to wait: its producer may become
-    /// valid only after them, if the epochs of the previous producer id are exhausted.
+    /// While the previous transaction's markers are being written, every request gets CONCURRENT_TRANSACTIONS, before
+    /// its producer is checked: after epoch exhaustion, the new producer id becomes valid only once the markers are
+    /// written.
     pub(crate) fn add_partitions(&mut self, state: &State, request: Partitions, out: &mut Decision) -> ErrorCode {
         if state.get(&request.id).is_some_and(|transaction| transaction.state.is_prepared()) {
             return ErrorCode::ConcurrentTransactions;

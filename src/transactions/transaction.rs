@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicPartition};
 
-/// The state of a transaction. The numbers are those of the log.
+/// The state of a transaction. The discriminants are the values stored in the log.
 ///
 /// ```text
 ///               AddPartitionsToTxn                EndTxn, timeout            markers written
@@ -87,12 +87,12 @@ pub enum TransactionVersion {
     V0 = 0,
     /// Records have tagged fields.
     V1 = 1,
-    /// The producer epoch grows with every transaction, so that a late request cannot enter the next one (KIP-890).
+    /// Every transaction bumps the producer epoch, so that a late request cannot leak into the next one (KIP-890).
     V2 = 2,
 }
 
 impl TransactionVersion {
-    /// Returns the version of this feature level; the newest one for levels above.
+    /// Returns the version for this feature level. Unknown higher levels map to the newest version.
     pub fn from_level(level: i16) -> Self {
         match level {
             ..=0 => Self::V0,
@@ -110,9 +110,9 @@ pub struct Transaction {
     /// The epoch before the last increment, or -1. A client that lost the response may still send it. It is not stored
     /// in the log.
     pub last_epoch: ProducerEpoch,
-    /// The producer id before the last transition. It differs if the epochs of that id were exhausted.
+    /// The producer id before the last transition. Differs from the current id only after epoch exhaustion.
     pub previous_producer_id: ProducerId,
-    /// The producer id after the transaction if the epochs of the present one are exhausted, or -1.
+    /// The producer id for the next transaction if the current id's epochs are exhausted; otherwise -1.
     pub next_producer_id: ProducerId,
     /// The time after which the transaction is aborted, in milliseconds.
     pub timeout_ms: i32,
@@ -124,7 +124,7 @@ pub struct Transaction {
     pub start: Timestamp,
     /// The time of the last transition.
     pub last_update: Timestamp,
-    /// The protocol that the client used last.
+    /// The transaction version that the client last used.
     pub version: TransactionVersion,
 }
 
@@ -145,8 +145,8 @@ impl Transaction {
         }
     }
 
-    /// InitProducerId: returns the state with the next epoch, or with a new producer id if `rotated` is one.
-    /// `expected` is true if the client sent its present epoch, so that it may repeat the request.
+    /// InitProducerId: returns the state with the next epoch, or with the new producer id in `rotated`, if any.
+    /// `expected` is true if the client sent its current epoch, which is then kept to recognize a retry.
     pub(crate) fn initialized(
         &self,
         rotated: Option<ProducerId>,
@@ -162,7 +162,7 @@ impl Transaction {
         Self { producer, last_epoch, ..self.emptied(timeout_ms, now) }
     }
 
-    /// InitProducerId, repeated: returns the state with the same epoch.
+    /// A retried InitProducerId: returns the state with the same epoch.
     pub(crate) fn emptied(&self, timeout_ms: i32, now: Timestamp) -> Self {
         Self {
             previous_producer_id: self.producer.id,

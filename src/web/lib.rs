@@ -1,5 +1,5 @@
-//! The HTTP server of a node, for metrics, health checks and the console. Implement [`Pages`], bind a [`host::net::Listener`], and
-//! pass both to [`serve`].
+//! The HTTP server of a node, for metrics, health checks and the console. Implement [`Pages`], bind a
+//! [`host::net::Listener`], and pass both to [`serve`].
 
 #[cfg(test)]
 mod tests;
@@ -36,25 +36,26 @@ pub use hyper::StatusCode;
 
 /// Limit for open connections; further ones wait to be accepted.
 const MAX_CONNECTIONS: usize = 256;
-/// Limit for open connections from one address, so that none can shut out the health checks. Further ones are closed.
+/// Limit for open connections from one address, so that no client can starve the health checks. Further ones are
+/// closed.
 const MAX_CONNECTIONS_PER_ADDRESS: usize = 32;
 /// Time within which the head of a request must arrive.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit for the fields of a form.
 const MAX_FORM_BYTES: usize = 64 << 10;
-/// Time limit for a connection, so that slow clients do not hold all of them for ever.
+/// Time limit for a connection, so that slow clients do not hold all connection slots forever.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(300);
-/// Pause after a connection could not be accepted, for want of file descriptors.
+/// Backoff after a failed accept, as when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Pages from this size on are compressed, if the client accepts it.
+/// Pages of at least this size are compressed, if the client accepts it.
 const COMPRESSED_BYTES: usize = 16 << 10;
-/// Pages load nothing from elsewhere, run no scripts, and cannot be embedded. What they show is not stored.
+/// Pages load nothing from elsewhere, run no scripts, and cannot be embedded. They are never cached.
 const HTML_HEADERS: [(HeaderName, &str); 3] = [
     (
         CONTENT_SECURITY_POLICY,
         "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
     ),
-    // With `no-referrer`, browsers hide from which page a form comes.
+    // Not `no-referrer`: browsers would then hide a form's `Origin`, which the CSRF check needs.
     (REFERRER_POLICY, "same-origin"),
     (CACHE_CONTROL, "no-store"),
 ];
@@ -66,11 +67,11 @@ pub struct Request {
     pub path: String,
     /// The parameters after the path, decoded.
     pub parameters: Vec<(String, String)>,
-    /// The user of the client, if it sends one (RFC 7617).
+    /// The client's Basic authentication credentials, if it sent any (RFC 7617).
     pub credentials: Option<Credentials>,
-    /// The host by which the client calls this server, without the port.
+    /// The host name that the client used to reach this server, without the port.
     pub host: String,
-    /// True if a page of this server sent a form that changes something. Its fields are among the parameters.
+    /// True for a state-changing form submitted from one of this server's pages. Its fields are among the parameters.
     pub is_form: bool,
 }
 
@@ -136,8 +137,8 @@ impl Request {
         }
     }
 
-    /// Reads the fields of a form. Browsers add the password of a user to the forms of any website, so only those of this
-    /// server's own pages are accepted (cross-site request forgery).
+    /// Reads the fields of a form. Only same-origin forms are accepted, to prevent cross-site request forgery: browsers
+    /// attach the user's credentials to forms submitted from any website.
     ///
     /// # Errors
     /// The form comes from elsewhere, is too large, or too slow.
@@ -250,7 +251,7 @@ async fn respond(
     Ok(response)
 }
 
-/// Compresses a page on a thread that may be busy for longer.
+/// Compresses a page on a blocking thread.
 async fn compress(body: Bytes) -> Bytes {
     let compress = move || {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());

@@ -1,5 +1,5 @@
-//! BrokerHeartbeat versions 0 to 2. Version 2 has the cordoned log directories (KIP-1066), and the codec does not have
-//! it yet.
+//! BrokerHeartbeat versions 0 to 2. The codec crate does not yet support version 2, which adds cordoned log directories
+//! (KIP-1066).
 
 use kafka_protocol::protocol::Request;
 use model::{BrokerEpoch, NodeId, Offset, Uuid};
@@ -54,7 +54,7 @@ mod tests {
         let request = BrokerHeartbeatRequest { cordoned_log_dirs: Some(vec![dir]), ..Default::default() };
         let mut bytes = BytesMut::new();
         request.encode(&mut bytes, 2).unwrap();
-        // Broker, epoch, offset, two wishes; one tag: 1, 17 bytes, one directory.
+        // Broker, epoch, offset, want_fence, want_shut_down; one tagged field: tag 1, 17 bytes, one directory.
         let head = [&[0; 4][..], &[0xff; 8], &[0; 8], &[0, 0, 1, 1, 17, 2]].concat();
         assert_eq!(bytes[..], [&head, dir.as_bytes().as_slice()].concat());
         assert_eq!(BrokerHeartbeatRequest::decode(&mut bytes.freeze(), 2).unwrap(), request);

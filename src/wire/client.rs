@@ -25,8 +25,8 @@ pub trait ClientRequest: Request {
     /// The layout of the response, which is checked before the response is decoded.
     const RESPONSE_SHAPE: &'static Shape;
 
-    /// Returns the version of this request: a newer one than [`ClientRequest::VERSION`] if it has a field set that only
-    /// that one has.
+    /// Returns the version to send: [`ClientRequest::VERSION`], or a newer version if the request sets a field that
+    /// requires it.
     fn version(&self) -> i16 {
         Self::VERSION
     }
@@ -54,7 +54,7 @@ impl ClientRequest for ListConfigResourcesRequest {
     const VERSION: i16 = 0;
     const RESPONSE_SHAPE: &'static Shape = &tool_response_shapes::ListConfigResources;
 
-    /// Apache Kafka 4.0 has only version 0, whose response has nothing but client metrics.
+    /// Prefers version 1: version 0, the only one in Apache Kafka 4.0, lists only client metrics resources.
     fn version(&self) -> i16 {
         1
     }
@@ -134,10 +134,10 @@ client_requests! {
     DescribeTopicPartitions(DescribeTopicPartitionsRequest) 0;
 }
 
-/// Why a response is invalid. Close the connection then.
+/// The reason why a response is invalid. The caller must close the connection.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidResponse {
-    /// The correlation id is that of another request.
+    /// The correlation id does not match the request.
     #[error("the response is to request {found}, not to {expected}")]
     Correlation {
         /// The id of the request.
@@ -145,7 +145,7 @@ pub enum InvalidResponse {
         /// The id in the response.
         found: i32,
     },
-    /// Its lengths contradict its size.
+    /// A length field is inconsistent with the size of the frame.
     #[error("the response is malformed: {0}")]
     Malformed(#[from] Malformed),
     /// Its content does not match the schema.
@@ -178,7 +178,7 @@ pub fn encode_request<R: Request>(
     Ok(frame.freeze())
 }
 
-/// Returns a decoded request as the client sent it, without a length prefix, to be forwarded (KIP-590).
+/// Re-encodes a request as the client sent it, without a length prefix, for forwarding (KIP-590).
 ///
 /// # Errors
 /// A field is set that the version does not have.
@@ -211,7 +211,7 @@ pub fn decode_forwarded_response<R: ClientRequest>(
 /// response are slices of it.
 ///
 /// # Errors
-/// The response is malformed, or its correlation id is that of another request.
+/// The response is malformed, or its correlation id does not match the request.
 pub fn decode_response<R: ClientRequest>(
     mut frame: Bytes,
     version: i16,

@@ -1,5 +1,5 @@
-//! OffsetCommit and OffsetFetch. Their requests of version 10 identify topics by id (KIP-848), and the codec does not
-//! have them yet.
+//! OffsetCommit and OffsetFetch. The codec crate does not yet support version 10 requests, which identify topics by id
+//! (KIP-848).
 
 use anyhow::Result;
 use bytes::{Bytes, BytesMut};

@@ -1,5 +1,6 @@
 //! The context of a request (Kafka's `RequestContext`): the session of its client, and what the client's version
-//! supports. Handlers never see the version itself.
+//! supports. Handlers never see the version itself. In the method docs, a number in parentheses is an API version,
+//! usually the first with that behavior.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use kafka_protocol::messages::ApiKey;
 use crate::guard::Shape;
 use crate::{Header, Session};
 
-/// Nullable fields of a Metadata request, with the version since which they are.
+/// Nullable fields of a Metadata request. Each discriminant is the first version in which the field may be null.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetadataNull {
     /// The list of topics.
@@ -139,8 +140,7 @@ impl Context {
         self.version() >= 5
     }
 
-    /// Returns whether the response has the current leader beside errors about leadership (Fetch 16, Produce 10,
-    /// KIP-951).
+    /// Returns whether the response includes the current leader with leadership errors (Fetch 16, Produce 10, KIP-951).
     pub fn has_current_leader(&self) -> bool {
         match self.key() {
             ApiKey::Fetch => self.version() >= 16,
@@ -212,7 +212,7 @@ impl Context {
     }
 
     /// Returns whether the client knows THROTTLING_QUOTA_EXCEEDED (CreateTopics 6, DeleteTopics 5, CreatePartitions 3,
-    /// KIP-599). Older clients are throttled only.
+    /// KIP-599). Older clients are throttled instead of rejected.
     pub fn knows_throttling_quota_exceeded(&self) -> bool {
         match self.key() {
             ApiKey::CreateTopics => self.version() >= 6,
@@ -289,7 +289,7 @@ impl Context {
         self.version() >= 5
     }
 
-    /// JoinGroup: returns whether the request has a rebalance timeout apart from the session timeout (1, KIP-62).
+    /// JoinGroup: returns whether the request has a rebalance timeout separate from the session timeout (1, KIP-62).
     pub fn has_rebalance_timeout(&self) -> bool {
         self.version() >= 1
     }

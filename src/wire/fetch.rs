@@ -1,5 +1,5 @@
-//! Encodes Fetch responses (versions 4 to 18) whose records stay in their files. The only hand-written encoder of a
-//! message that the codec has.
+//! Encodes Fetch responses (versions 4 to 18) for zero-copy transfer: the records stay in their files. This is the only
+//! hand-written encoder for a message that the codec crate supports.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, TopicId, TopicName};
@@ -96,7 +96,7 @@ pub fn encode<S: Slice>(context: &Context, response: Response<S>) -> Vec<Chunk<S
     };
     out.bytes.put_i32(0); // The length, set at the end.
     out.bytes.put_i32(context.correlation_id());
-    out.tags(0); // Of the header, which is flexible if the body is.
+    out.tags(0); // The header's tagged fields: the header is flexible whenever the body is.
     out.bytes.put_i32(0); // Throttle time.
     if out.version >= 7 {
         out.error(response.error);

@@ -45,7 +45,7 @@ pub struct Field {
     pub(crate) kind: Kind,
 }
 
-/// The type of a field, as far as needed to skip it.
+/// The type of a field, in just enough detail to skip it.
 #[derive(Debug)]
 pub enum Kind {
     /// A fixed number of bytes.
@@ -287,7 +287,7 @@ mod tests {
 
     #[test]
     fn a_tagged_field_must_have_its_announced_size() {
-        // DescribeCluster v2: two booleans-and-bytes, then one unknown tag of two bytes.
+        // DescribeCluster v2: three one-byte fields, then one unknown tagged field of two bytes.
         assert_eq!(check(&request_shapes::DescribeCluster, 2, &[0, 1, 0, 1, 99, 2, 7, 7]), Ok(1));
         assert_eq!(check(&request_shapes::DescribeCluster, 2, &[0, 1, 0, 1, 99, 3, 7, 7]), Err(Malformed::Truncated));
     }

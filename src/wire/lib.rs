@@ -3,16 +3,16 @@
 //!
 //! How to drive it:
 //!
-//! 1. [`Header::decode`] takes the header off a frame, and [`Context::new`] makes the request's context of it.
+//! 1. [`Header::decode`] takes the header off a frame, and [`Context::new`] builds the request's context from it.
 //! 2. The `dispatch` that [`apis!`] declares checks announced lengths ([`guard`]), decodes the body, and calls
 //!    [`Handle::handle`].
-//! 3. The handler returns a [`HandlerResponse`], and `dispatch` the [`EncodedResponse`]: chunks to be sent, or a future
+//! 3. The handler returns a [`HandlerResponse`]. `dispatch` returns an [`EncodedResponse`]: chunks to send, or a future
 //!    that produces them.
 //!
 //! Handlers get decoded requests and a [`Context`], whose methods return what the client supports; they never compare a
 //! version.
 //!
-//! For requests of this node to others, see [`client`].
+//! For requests that this node sends to other nodes, see [`client`].
 
 pub mod broker_heartbeat;
 pub mod client;

@@ -1,4 +1,4 @@
-//! Encodes responses that consist of one long list element by element: they take no more memory than their encoded
+//! Incremental encoding of responses that consist of one long list, so that they need no more memory than their encoded
 //! size.
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -7,7 +7,7 @@ use kafka_protocol::protocol::{Encodable, HeaderVersion};
 
 use crate::{Chunk, Context};
 
-/// Size at which a buffer of encoded elements is completed.
+/// Buffer size at which a new chunk is started, in bytes.
 const PIECE: usize = 64 << 10;
 
 /// A response with a throttle time and one list, such as DescribeConfigs. Call [`Listing::push`] for each element, then
@@ -24,7 +24,7 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// Returns the response `T` without elements; `count` of them must follow.
+    /// Starts a response of type `T`. The caller must then push exactly `count` elements.
     ///
     /// # Errors
     /// The header cannot be encoded.

@@ -1,5 +1,5 @@
-//! DescribeLogDirs versions 1 to 5. Version 5 reports cordoned directories (KIP-1066), and the codec does not have it
-//! yet.
+//! DescribeLogDirs versions 1 to 5. The codec crate does not yet support version 5, which reports cordoned directories
+//! (KIP-1066).
 
 use anyhow::{Result, bail};
 
@@ -13,10 +13,10 @@ const NEWEST_IN_CODEC: i16 = 4;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeLogDirs(pub DescribeLogDirsRequest);
 
-/// The response: the codec's, and which directories are cordoned (accept no new partitions).
+/// The codec crate's response, plus flags for the directories that are cordoned (accept no new partitions).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Response {
-    /// The response without that.
+    /// The response without the cordoned flags.
     pub body: kafka_protocol::messages::DescribeLogDirsResponse,
     /// One flag for each result in `body`: true if its directory is cordoned. Missing elements mean false.
     pub cordoned: Vec<bool>,
@@ -79,7 +79,7 @@ impl Encodable for Response {
         for (i, dir) in self.body.results.iter().enumerate() {
             let mut fields = bytes::BytesMut::with_capacity(dir.compute_size(NEWEST_IN_CODEC)?);
             dir.encode(&mut fields, NEWEST_IN_CODEC)?;
-            // The new field is between the old ones and the number of tagged fields, which is 0.
+            // Insert the cordoned flag just before the trailing tagged field count, which must be 0.
             if fields.last() != Some(&0) {
                 bail!("tagged fields are not expected here");
             }

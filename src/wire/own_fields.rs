@@ -1,4 +1,4 @@
-//! Tagged fields of Ottla's own in Kafka's responses (KIP-482), for what Kafka's protocol cannot report.
+//! Ottla-specific tagged fields (KIP-482) in Kafka's responses, for information that Kafka's protocol cannot report.
 //!
 //! A client requests a field by sending an empty one with the same tag in its request ([`request`]). Apache Kafka
 //! ignores it, and other clients ignore a field that they do not know.
@@ -11,7 +11,7 @@ use model::Timestamp;
 use crate::schema;
 use crate::schema::Message;
 
-/// The unknown tagged fields of a message of the codec's.
+/// The unknown tagged fields of a message, as the codec crate stores them.
 pub type TaggedFields = BTreeMap<i32, Bytes>;
 
 /// A message that is sent as a tagged field.
@@ -28,7 +28,7 @@ schema! {
         events: Vec<GroupEvent>, 0+;
     }
 
-    /// A change of a group. The texts are cut to a few hundred bytes.
+    /// A change to a group. Strings are truncated to a few hundred bytes.
     struct GroupEvent {
         /// The coordinator's wall clock.
         timestamp: Timestamp, 0+;
@@ -40,9 +40,9 @@ schema! {
         client_host: String, 0+;
         /// The change in plain words. It may end with the reason that the client gave (KIP-800).
         reason: String, 0+;
-        /// The first topics of a new subscription, as far as the client may describe them.
+        /// The first few topics of a new subscription, limited to those that the client is authorized to describe.
         topics: Vec<String>, 0+;
-        /// The number of its other topics.
+        /// The number of subscribed topics not listed in `topics`.
         more_topics: i32, 0+;
     }
 
@@ -53,7 +53,7 @@ schema! {
         producers: Vec<TopicProducer>, 0+;
     }
 
-    /// A client that writes to a topic. The texts are cut to a few hundred bytes.
+    /// A client that writes to a topic. Strings are truncated to a few hundred bytes.
     struct TopicProducer {
         /// The `client.id`.
         client_id: String, 0+;
@@ -65,7 +65,7 @@ schema! {
         records: i64, 0+;
         /// The size of their batches, as sent.
         bytes: i64, 0+;
-        /// The interval in which these were counted, about a minute.
+        /// The window over which `records` and `bytes` were counted, about a minute.
         interval_ms: i64, 0+;
         /// The time of its last write, by the broker's wall clock.
         last_write: Timestamp, 0+;
@@ -89,12 +89,12 @@ impl OwnField for TopicProducers {
     const TAG: i32 = 0x4f76;
 }
 
-/// Returns the tagged fields of a request that requests `T`.
+/// Returns the tagged fields that a client sends to ask for `T`.
 pub fn request<T: OwnField>() -> TaggedFields {
     BTreeMap::from([(T::TAG, Bytes::new())])
 }
 
-/// Returns true if the request with these fields requests `T`.
+/// Returns true if a request's tagged fields ask for `T`.
 pub fn is_requested<T: OwnField>(fields: &TaggedFields) -> bool {
     fields.contains_key(&T::TAG)
 }
@@ -102,13 +102,13 @@ pub fn is_requested<T: OwnField>(fields: &TaggedFields) -> bool {
 /// Adds `value` to the fields of a response.
 pub fn insert<T: OwnField>(fields: &mut TaggedFields, value: &T) {
     let mut bytes = BytesMut::new();
-    // Fails only for texts beyond the limits of the protocol, which senders cut.
+    // Encoding fails only for strings over the protocol's length limit, and callers truncate their strings.
     if value.encode_body(&mut bytes, 0).is_ok() {
         fields.insert(T::TAG, bytes.freeze());
     }
 }
 
-/// Returns the field `T` of a response; `None` if the broker does not have it.
+/// Returns the field `T` of a response; `None` if the broker did not send it.
 pub fn get<T: OwnField>(fields: &TaggedFields) -> Option<T> {
     T::decode_body(&mut fields.get(&T::TAG)?.clone(), 0).ok()
 }

@@ -57,7 +57,7 @@ pub trait Message: Value + Default {
 
     /// Decodes the body at `version` from the front of `input`, and leaves the bytes after it there.
     ///
-    /// Allocates no more than a small multiple of the bytes that are really there, whatever lengths they announce.
+    /// Allocates at most a small multiple of the actual input size, whatever the length fields claim.
     fn decode_body(input: &mut Bytes, version: i16) -> Result<Self, DecodeError> {
         Self::decode(input, Encoding::version(&Self::LAYOUT, version).ok_or(DecodeError::Version(version))?)
     }

@@ -40,7 +40,8 @@ pub trait ApiRequestHandler: Send + Sync {
     type Slice: Slice;
 
     /// Runs `work`, which decodes and handles a request and encodes the response. May delay a request with many entries
-    /// (array elements and tagged fields): each takes a few bytes on the wire, but hundreds in memory, and time.
+    /// (array elements and tagged fields): each is only a few bytes on the wire, but costs CPU time and hundreds of
+    /// bytes of memory.
     fn run(
         &self,
         api: ApiKey,
@@ -49,7 +50,7 @@ pub trait ApiRequestHandler: Send + Sync {
     ) -> impl Future<Output = ServeResult<Self::Slice>> + Send;
 
     /// Returns the function that decides how long this request throttles its client (KIP-219). Called before the
-    /// request is handled; `size` is that of the request in bytes. `None` if it has no quota.
+    /// request is handled; `size` is the request size in bytes. Returns `None` if no quota applies.
     fn throttle_time(&self, _context: &Context, _size: usize) -> Option<ThrottleTime> {
         None
     }
@@ -129,10 +130,10 @@ pub enum EncodedResponse<S> {
 /// Why a request could not be decoded. Its connection is closed.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidRequest {
-    /// Its lengths contradict its size.
+    /// A length field is inconsistent with the size of the frame.
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// Its content does not match the schema, as null in a field that is not nullable.
+    /// The content does not match the schema, for example a null in a non-nullable field.
     #[error("the request cannot be decoded: {0}")]
     Content(String),
     /// Its API is not in the table.
@@ -157,11 +158,11 @@ where
     let layout = context.version().min(newest_layout);
     let (api, is_unknown) = (context.key(), context.is_unknown_api_versions());
     let size = context.header_size() + body.len();
-    // The body has a version that does not exist here.
+    // Skip the check for an unsupported ApiVersions version: the layout of its body is unknown.
     let entries = if is_unknown { 0 } else { guard::check(context.shape(), context.version(), &body)? };
     let work = async move {
         let request = if is_unknown {
-            // Version 0 has no body.
+            // Ignore the body and decode an empty version 0 request.
             R::decode(&mut Bytes::new(), 0)
         } else {
             R::decode(&mut body.clone(), layout).or_else(|error| {

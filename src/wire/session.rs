@@ -10,8 +10,8 @@ use kafka_protocol::messages::DefaultPrincipalData;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use model::{KafkaPrincipal, SecurityProtocol};
 
-/// The client of a connection. It does not change: authentication replaces the connection's session by a clone with
-/// another principal, and earlier requests keep theirs.
+/// The client of a connection. Authentication does not modify a session: it installs a clone with the new principal,
+/// and requests in flight keep the old session.
 #[derive(Clone, Debug)]
 pub struct Session {
     /// The address of the client.
@@ -34,7 +34,7 @@ pub struct Session {
     pub port: u16,
     /// The name and version of the client's software (KIP-511), see [`Session::software`].
     pub software: Arc<OnceLock<(String, String)>>,
-    /// True if the connection's last request was a follower's fetch, which counts for no client quota.
+    /// True if the connection's last request was a follower fetch, which is exempt from client quotas.
     pub is_follower: Arc<AtomicBool>,
 }
 

@@ -36,7 +36,7 @@ pub struct Header {
     pub api: Api,
     /// Its version; within `api.min..=api.max`, except for ApiVersions.
     pub version: i16,
-    /// The client's id of this request, which the response repeats.
+    /// The correlation id, which the response echoes.
     pub correlation_id: i32,
     /// The `client.id`.
     pub client_id: Option<Bytes>,
@@ -86,8 +86,8 @@ impl Header {
                     return Err(HeaderError::Malformed);
                 }
                 let text = frame.split_to(length);
-                // Some clients send the value of their configuration file in any encoding (Kafka decodes the
-                // `ByteBuffer` to a `String`).
+                // Some clients send `client.id` in whatever encoding their configuration file has. Replace invalid
+                // UTF-8, as Kafka does.
                 match text::java(&text) {
                     Cow::Borrowed(_) => Some(text),
                     Cow::Owned(valid_utf8) => Some(valid_utf8.into()),
@@ -126,10 +126,10 @@ fn varint(frame: &mut Bytes) -> Result<u32, HeaderError> {
 
 /// Declares the APIs of a node: one row per API with its versions.
 ///
-/// Both `APIS` (for ApiVersions) and `dispatch` are made from these rows, so every advertised API has a handler:
-/// anything else does not compile. `as N` is the newest layout that the codec has, where newer versions only changed
-/// the meaning. `throttle time` is followed by the function that sets `throttle_time_ms`, for responses that do not have
-/// it as a field of their own.
+/// Both `APIS` (for ApiVersions) and `dispatch` are generated from these rows, so advertising an API without a handler
+/// is a compile error. `as N` names the newest version that the codec supports, for APIs whose later versions change
+/// only semantics, not layout. `throttle time` is followed by the function that sets `throttle_time_ms`, for response
+/// types without such a top-level field.
 #[macro_export]
 macro_rules! apis {
     (@throttle_time $request:ty,) => {

@@ -1,9 +1,9 @@
-//! Decodes text that may not be valid UTF-8 as Java does.
+//! Decodes possibly invalid UTF-8 the way Java does.
 
 use std::borrow::Cow;
 
 /// Decodes bytes to text. Each malformed sequence becomes U+FFFD, as in Java's `new String(bytes, UTF_8)`: half of a
-/// surrogate pair (three bytes, as in CESU-8) is one sequence there, and three in Rust.
+/// surrogate pair (three bytes, as in CESU-8) counts as one malformed sequence in Java, but as three in Rust.
 pub fn java(bytes: &[u8]) -> Cow<'_, str> {
     let (mut text, mut rest) = (String::new(), bytes);
     loop {

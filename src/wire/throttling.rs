@@ -9,14 +9,15 @@ use kafka_protocol::protocol::{Encodable, HeaderVersion};
 use crate::serve::encode_response;
 use crate::{Chunk, Context, EncodedResponse, HandlerResponse, Slice};
 
-/// Returns the throttle time of a request. Called once, when its response is ready; with false if the client expects
-/// none (`acks=0`).
+/// Returns the throttle time of a request. Called once, when the response is ready. The argument is false if the client
+/// expects no response (`acks=0`).
 pub type ThrottleTime = Box<dyn FnOnce(bool) -> Duration + Send>;
 
-/// Sets `throttle_time_ms` in a response. The codec leaves it out in versions without it.
+/// Sets `throttle_time_ms` in a response. The codec omits the field in versions that lack it.
 pub(crate) type SetThrottleTime<T> = fn(&mut T, i32);
 
-/// As [`encode_response`], with the longest of the throttle times.
+/// Like [`encode_response`], but throttles the client for the longer of `throttle_time` and the handler's throttle
+/// time.
 pub(crate) fn encode_throttled<T, S>(
     response: HandlerResponse<T, S>,
     correlation_id: i32,
@@ -58,14 +59,14 @@ where
     }
 }
 
-/// Returns the throttle time in a controller's response to a forwarded request, without its length prefix. Zero for APIs
-/// that controllers do not throttle: those that do not create or delete partitions.
+/// Returns the throttle time in a controller's response to a forwarded request. `response` has no length prefix.
+/// Controllers throttle only APIs that create or delete partitions; for other APIs the result is zero.
 pub fn forwarded_throttle_time(context: &Context, response: &[u8]) -> Duration {
     let key = context.key();
     if !matches!(key, ApiKey::CreateTopics | ApiKey::DeleteTopics | ApiKey::CreatePartitions) {
         return Duration::ZERO;
     }
-    // The first field after the header in all versions, as below.
+    // `throttle_time_ms` is the first field after the header in all versions of these APIs.
     let start = 4 + usize::from(key.response_header_version(context.version()) > 0);
     let ms = response.get(start..).and_then(|body| body.first_chunk()).map_or(0, |ms| i32::from_be_bytes(*ms));
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
@@ -86,7 +87,7 @@ where
     if first_field(0) == first_field(-1) {
         return;
     }
-    // Length, correlation id, and the tagged fields of a flexible header, of which there are none.
+    // Skip the length, the correlation id and, in a flexible header, the tagged field count (always 0).
     let start = 8 + usize::from(T::header_version(version) > 0);
     if let Some(Chunk::Bytes(bytes)) = chunks.first_mut() {
         let mut head = BytesMut::from(std::mem::take(bytes));

@@ -1,5 +1,5 @@
 //! WriteTxnMarkers versions 1 and 2: a transaction coordinator ends transactions on the partitions of other brokers.
-//! Version 2 has the transaction version (KIP-1228), and the codec does not have it yet.
+//! The codec crate does not yet support version 2, which adds the transaction version (KIP-1228).
 
 use kafka_protocol::protocol::Request;
 use model::{PartitionIndex, ProducerEpoch, ProducerId, TopicName};

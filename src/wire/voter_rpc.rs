@@ -1,7 +1,7 @@
-//! The only API of Ottla's own: messages between the voters of its metadata quorum, on the controllers' listeners.
+//! The only Ottla-specific API: messages between the voters of the metadata quorum, on the controller listeners.
 //!
 //! Its frames have Kafka's request header, so that it shares a listener with Kafka's APIs. ApiVersions does not list
-//! it: Apache Kafka's controllers use another protocol among themselves, and are never voters beside Ottla's.
+//! it: Apache Kafka's controllers use a different protocol among themselves, and never share a quorum with Ottla's.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -44,7 +44,7 @@ pub fn encode_response(correlation_id: i32, message: &[u8]) -> Bytes {
 /// Returns the message in a response.
 ///
 /// # Errors
-/// The correlation id is that of another request.
+/// The correlation id does not match the request.
 pub fn decode_response(mut frame: Bytes, correlation_id: i32) -> Result<Bytes, InvalidResponse> {
     let found = frame.try_get_i32().map_err(|_| Malformed::Truncated)?;
     if found == correlation_id {

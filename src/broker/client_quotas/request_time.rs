@@ -10,7 +10,7 @@ use wire::{Context, EncodedResponse, ServeResult};
 use super::{QuotaManagers, is_of_broker};
 use crate::node::FileSlice;
 
-/// The time spent on a request so far. Dropping it counts this time for the client.
+/// The time spent on a request so far. The time is charged to the client on drop.
 pub struct RequestTimer {
     managers: Arc<QuotaManagers>,
     context: Context,
@@ -18,7 +18,7 @@ pub struct RequestTimer {
 }
 
 impl RequestTimer {
-    /// Starts to measure a request. Returns `None` if no client has a quota for its requests.
+    /// Starts to measure a request. Returns `None` if no client has a `request_percentage` quota.
     pub fn start(managers: &Arc<QuotaManagers>, context: &Context) -> Option<Self> {
         let is_measured = managers.request.is_enabled() && !is_of_broker(context);
         is_measured.then(|| {

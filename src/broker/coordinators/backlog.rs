@@ -1,4 +1,4 @@
-//! The queue of events that need a thread which may block: expensive decisions, and all events that arrive after them.
+//! The queue of events that run on a blocking thread: expensive decisions, and all events that arrive after them.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,12 +14,12 @@ use super::shard::CoordinatorShard;
 pub(super) enum Job<M: CoordinatorShard> {
     /// An event, and for a request its token and the channel for its reply.
     Event(M::Event, Option<(u64, oneshot::Sender<CoordinatorResult<M>>)>),
-    /// The deadlines up to this time.
+    /// Process the deadlines that are due by this time.
     Deadlines(Timestamp),
 }
 
-/// The queue. Its length is limited by the number of requests in flight, which connections bound. It has at most one
-/// entry for deadlines.
+/// The queue. Its length is bounded by the per-connection limit on requests in flight. It has at most one entry for
+/// deadlines.
 pub(super) struct Backlog<M: CoordinatorShard> {
     jobs: Mutex<VecDeque<Job<M>>>,
     /// True while a thread processes the queue.
@@ -38,7 +38,7 @@ impl<M: CoordinatorShard> Backlog<M> {
         self.busy.load(Ordering::Acquire)
     }
 
-    /// Adds a job. Returns true if no thread processes the queue, so that the caller starts one.
+    /// Adds a job. Returns true if no thread processes the queue; the caller must then start one.
     pub(super) fn put(&self, job: Job<M>) -> bool {
         let mut jobs = self.jobs.lock();
         jobs.push_back(job);

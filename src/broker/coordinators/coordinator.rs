@@ -9,8 +9,8 @@
 //!
 //! When the leadership ends, the coordinator resigns in any phase, and `send()` returns NOT_COORDINATOR.
 //!
-//! Cheap decisions run on the thread that handles the request. Expensive ones run on a thread that may block, in the
-//! order of their arrival (see [`super::backlog`]), so that no socket waits for a large group.
+//! Cheap decisions run on the thread that handles the request. Expensive ones run on a blocking thread, in the order of
+//! their arrival (see [`super::backlog`]), so that no socket waits for a large group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub struct Coordinator<M: CoordinatorShard> {
     last_token: AtomicU64,
     /// True when the leadership has ended.
     resigned: AtomicBool,
-    /// Notified when the next deadline is earlier, when the coordinator has to load again, and when it resigns.
+    /// Notified when the next deadline moves earlier, when the coordinator has to load again, and when it resigns.
     wakeup: Notify,
     /// Notified when the high watermark advances. Parked on the partition only while replies wait for it: most records
     /// are committed at once.
@@ -68,7 +68,7 @@ pub(super) struct Core<M: CoordinatorShard> {
     phase: Phase,
     /// Requests without a reply yet, by token.
     waiting: BTreeMap<u64, oneshot::Sender<CoordinatorResult<M>>>,
-    /// The request being processed, and its reply if already known: most replies are, and need no channel.
+    /// The request being processed, and its reply if already known: most replies are immediate and need no channel.
     current: Option<(u64, Option<CoordinatorResult<M>>)>,
     /// True while `committed` is parked on the partition.
     parked: bool,
@@ -133,9 +133,10 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// Reads the partition up to its end and starts to serve; the state machine gets the events of `first` before any
     /// request. Returns false if the partition cannot be read or the leadership has ended. Blocks on the disk.
     ///
-    /// Records of earlier leaders above the high watermark count as well (`CoordinatorLoaderImpl`): while the ISR is
-    /// below its minimum they are not committed, and offsets can still be fetched. `Machine::record_scope` determines
-    /// which replies and commands wait for their commit, because these records could be lost with this leader.
+    /// Records of earlier leaders above the high watermark are replayed too (`CoordinatorLoaderImpl`), so that offsets
+    /// can still be fetched while the ISR is below its minimum and nothing can be committed. These records could be
+    /// lost if this leader fails, so `Machine::record_scope` determines which replies and commands wait until they are
+    /// committed.
     pub(super) fn load(self: &Arc<Self>, first: impl FnOnce() -> Vec<M::Event>) -> bool {
         let begun = clock::monotonic();
         let loaded =
@@ -199,8 +200,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Ends the coordinator with its leadership: requests get NOT_COORDINATOR. Returns at once, even during a long
-    /// decision.
+    /// Stops the coordinator when its leadership ends: requests get NOT_COORDINATOR. Returns at once, even during a
+    /// long decision.
     pub fn resign(self: &Arc<Self>) {
         self.resigned.store(true, Ordering::Release);
         self.wakeup.notify_one();
@@ -291,8 +292,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Reloads the partition: its log may have other records than the state machine. The outcome of pending requests is
-    /// unknown.
+    /// Reloads the partition, because the log and the state machine may have diverged. The outcome of pending requests
+    /// is unknown.
     fn reload(&self, core: &mut Core<M>, reason: &str) {
         let partition = &self.partition.id;
         tracing::warn!(%partition, reason, "the coordinator loads its partition again");
@@ -323,7 +324,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }));
     }
 
-    /// Reports the high watermark to the state machine and sends the replies that it completes.
+    /// Reports the high watermark to the state machine and sends the replies whose records are now committed.
     fn on_committed(self: &Arc<Self>, core: &mut Core<M>) {
         let effects = core.shard.on_committed(self.partition.log().high_watermark());
         self.apply_effects(core, effects, Ok(()));
@@ -367,7 +368,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             let free = self.core.try_lock_for(LOCK_TIMEOUT).map(|mut core| self.next_timer_action(&mut core));
             let action = match free {
                 Some(action) => action,
-                // The timer must not block this thread during a long decision.
+                // A long decision holds the lock: wait for it on a blocking thread.
                 None => {
                     let this = self.clone();
                     host::task::blocking(move || this.next_timer_action(&mut this.core.lock()))
@@ -494,7 +495,7 @@ impl<M: CoordinatorShard> Core<M> {
         self.machine_deadline().into_iter().chain(self.timeout_check_at).min()
     }
 
-    /// Returns the next deadline of the state machine, unless the backlog processes it.
+    /// Returns the next deadline of the state machine, unless deadlines are already queued in the backlog.
     fn machine_deadline(&self) -> Option<Timestamp> {
         self.shard.machine().next_deadline().filter(|_| !self.deadlines_queued)
     }

@@ -47,7 +47,7 @@ pub trait CoordinatorShard:
     /// Returns the event that follows when all records of the partition have been replayed, before any request.
     fn loaded_event() -> Self::Event;
 
-    /// Returns the event for the time of [`CoordinatorShard::next_deadline`].
+    /// Returns the event to send when [`CoordinatorShard::next_deadline`] is reached.
     fn tick_event() -> Self::Event;
 
     /// Translates an effect for the driver.
@@ -69,7 +69,7 @@ pub trait CoordinatorShard:
         TransactionCheck::EpochOnly
     }
 
-    /// Returns true if processing an event may take more than some microseconds, so that it must not run on a network
+    /// Returns true if processing an event may take more than a few microseconds, so that it must not run on a network
     /// thread.
     fn is_heavy(&self, state: &Self::State, event: &Self::Event) -> bool;
 

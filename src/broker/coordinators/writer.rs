@@ -11,7 +11,7 @@ use storage::log::{AppendError, StorageError};
 use super::shard::{CoordinatorShard, EncodedRecord};
 use crate::partition::{self, Partition};
 
-/// Largest encoding buffer that is kept for the next records; few are larger.
+/// Largest encoding buffer that is kept for reuse; few records need more.
 const MAX_KEPT_BUFFER: usize = 4096;
 /// Upper bound for the framing of a record, in addition to its key and value.
 const MAX_FRAMING: usize = 32;
@@ -41,7 +41,7 @@ impl Writer {
     /// Appends the records of a decision: as one batch if it is atomic, else in as many batches as needed.
     ///
     /// # Errors
-    /// The error has the number of records that were appended before it.
+    /// The error includes the number of records appended before the failure.
     pub fn append<M: CoordinatorShard>(
         &mut self,
         partition: &Partition,

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wire::Session;
 
-/// Limit for the partitions in parked fetches of consumers, and again for those of followers.
+/// Maximum number of partitions in parked fetches. Applies separately to consumers and to followers.
 const PARTITIONS: usize = 500_000;
-/// A connection may use one fourth of what is free. So a few greedy connections never use up everything.
+/// A connection may use a quarter of the free capacity, so that a few greedy connections cannot exhaust it.
 const SHARE: usize = 4;
 
 /// The limits. Followers have their own, since acks=all waits for their fetches.
@@ -32,8 +32,8 @@ impl Default for DelayedFetchLimit {
 }
 
 impl DelayedFetchLimit {
-    /// Reserves room for a fetch of `partitions` partitions. Returns `None` if its connection or all together have too
-    /// many.
+    /// Reserves room for a fetch of `partitions` partitions. Returns `None` if the per-connection or the total limit
+    /// would be exceeded.
     pub fn acquire(&self, session: &Session, partitions: usize, is_follower: bool) -> Option<DelayedFetchPermit> {
         let limit = if is_follower { &self.followers } else { &self.consumers };
         let used = session.delayed_partitions.load(Ordering::Relaxed) + partitions;

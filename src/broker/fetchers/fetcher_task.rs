@@ -24,13 +24,13 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
     // An earlier run of this task may have panicked in the middle of a fetch session.
     leader.fetcher.lock().restart_session();
     while let Some(node) = node.upgrade() {
-        // The next request includes all partitions that have been added until now.
+        // Clear any pending notification: the next request includes all partitions added so far.
         let _ = pin!(leader.changed.notified()).enable();
         let now = host::clock::uptime();
         let (request, wake) = {
             let mut fetcher = leader.fetcher.lock();
             if let Some(free) = node.throttles.follower.free_at() {
-                // Checked again before the throttle ends, since the rate may be raised.
+                // Recheck before the throttle time ends: the limit may be raised meanwhile.
                 let until = free.min(node.backoff().at_most());
                 let is_throttled = |(topic, index): TopicIdPartition| {
                     node.partitions.get(topic, index).is_some_and(|it| it.is_follower_throttled())
@@ -44,7 +44,8 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // The first fetch of a session does not wait for records, so that the next one can be interrupted.
+        // The first fetch does not wait for records: it establishes the session, which is needed to interrupt a long
+        // poll.
         let is_short = connection.is_none() || is_interrupted;
         let step = async {
             if connection.is_none() {
@@ -58,7 +59,7 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
         let outcome = tokio::select! {
             biased;
             outcome = step => Some(outcome),
-            // A partition that was added does not wait for the end of a long poll.
+            // Interrupt the long poll, so that a newly added partition is fetched at once.
             () = leader.changed.notified(), if !is_short => None,
         };
         is_interrupted = outcome.is_none();
@@ -121,7 +122,7 @@ fn deadline(node: &Node) -> Instant {
 }
 
 impl LeaderFetcher {
-    /// Handles a fetch response. Returns the partitions that are outside of the leader's log, with their epochs: their
+    /// Handles a fetch response. Returns the partitions whose fetch offset is out of range, with their epochs: the
     /// leader's start and end offsets have to be fetched.
     fn handle_response(&self, node: &Node, response: FetchResponse) -> Vec<(TopicIdPartition, LeaderEpoch)> {
         let reply = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };

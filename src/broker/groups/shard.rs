@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 
 use crate::coordinators::{CoordinatorShard, EncodedRecord, ShardEffect};
 
-/// Limits the refreshes of regular expressions to one at a time: they take long, and others need processors too.
+/// Allows one refresh of regular expressions at a time: refreshes are slow, and must not take all CPUs.
 pub struct RegexRefreshes(Semaphore);
 
 impl Default for RegexRefreshes {

@@ -1,5 +1,5 @@
-//! DescribeAcls, CreateAcls and DeleteAcls 1 to 3 (KIP-140, KIP-290). The controller creates and deletes. Requests with
-//! the type or operation `UNKNOWN` close the connection, as in Apache Kafka.
+//! DescribeAcls, CreateAcls and DeleteAcls 1 to 3 (KIP-140, KIP-290). Creations and deletions are forwarded to the
+//! controller. Requests with the type or operation `UNKNOWN` close the connection, as in Apache Kafka.
 
 use kafka_protocol::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
@@ -50,7 +50,7 @@ impl Handle<DeleteAclsRequest> for Node {
     }
 }
 
-/// Returns false if one of the numbers is that of `UNKNOWN`.
+/// Returns false if any of the codes is `UNKNOWN`.
 fn is_known(resource_type: i8, pattern_type: i8, operation: i8, permission_type: i8) -> bool {
     [resource_type, pattern_type, operation, permission_type].iter().all(|code| *code != 0)
 }

@@ -22,8 +22,8 @@ use crate::node::{FileSlice, Node};
 use crate::text::topic_name;
 use crate::transactions::{PendingTransactionReply, client_error};
 
-/// The time that the transactions of other brokers have. One that waits for the commit of its records would hold up the
-/// others in the same request.
+/// Timeout for a batched request from another broker. Without it, one transaction waiting for its records to be
+/// committed would hold up the others in the request.
 const MAX_BATCH_WAIT: Duration = Duration::from_secs(1);
 
 /// The result of each partition of one transaction.
@@ -42,7 +42,7 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
         request: AddPartitionsToTxnRequest,
     ) -> HandlerResponse<AddPartitionsToTxnResponse, FileSlice> {
         let (has_many, rights) = (context.has_many_transactions(), self.authorization(context));
-        // Only brokers send many.
+        // The batched versions of the request are for brokers only.
         if has_many && !rights.cluster(AclOperation::ClusterAction) {
             let error = ErrorCode::ClusterAuthorizationFailed.code();
             return AddPartitionsToTxnResponse::default().with_error_code(error).into();
@@ -79,7 +79,7 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
 
 impl Node {
     /// Sends the partitions of one transaction to its coordinator, or none of them if one does not exist or the client
-    /// may not write to it. `rights` are those of a client; brokers have all.
+    /// may not write to it. `rights` is `None` for brokers, which may add any partition.
     fn add_partitions(
         &self,
         transaction: AddPartitionsToTxnTransaction,
@@ -92,7 +92,7 @@ impl Node {
             return Pending::Rejected(partitions.into_iter().map(|at| (at, error)).collect());
         }
         let denied: BTreeSet<TopicName> = match rights {
-            // Clients add the partition of a group with AddOffsetsToTxn.
+            // Internal topics are denied: clients add a group's offsets partition with AddOffsetsToTxn.
             Some(rights) => {
                 let topics: BTreeSet<&TopicName> = partitions.iter().map(|at| &at.topic).collect();
                 let is_denied = |it: &&TopicName| it.is_internal() || !rights.topic(AclOperation::Write, it);

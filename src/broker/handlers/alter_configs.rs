@@ -1,6 +1,6 @@
-//! AlterConfigs 0 to 2 and IncrementalAlterConfigs 0 to 1 (KIP-133, KIP-339). This broker rejects what only it can
-//! check, and forwards the rest to the controller (`ConfigAdminManager`). Dynamic configurations are in effect when the
-//! response is sent.
+//! AlterConfigs 0 to 2 and IncrementalAlterConfigs 0 to 1 (KIP-133, KIP-339). This broker runs the checks that must be
+//! done locally, and forwards the resources that pass to the controller (`ConfigAdminManager`). Dynamic configurations
+//! are in effect when the response is sent.
 
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource as WholeConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;

@@ -17,7 +17,7 @@ use crate::list_response::{ListResponse, TOO_LARGE};
 use crate::node::{FileSlice, Node};
 use crate::text::{text, text_or_null, topic_name};
 
-/// Error message beside TOPIC_AUTHORIZATION_FAILED.
+/// Error message sent with TOPIC_AUTHORIZATION_FAILED.
 const HIDDEN_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
 /// Type of a member that uses the classic protocol, and of one that uses the consumer protocol (KIP-1099).
 const CLASSIC: i8 = 0;
@@ -73,7 +73,7 @@ impl Handle<ConsumerGroupDescribeRequest> for Node {
     }
 }
 
-/// Returns true if the client may know all topics that are assigned to members.
+/// Returns true if the client may describe all topics that are assigned to members.
 fn may_describe_topics(group: &DescribedGroup, rights: &Authorization) -> bool {
     let assignments = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
     let topics: BTreeSet<&str> =

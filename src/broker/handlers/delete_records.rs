@@ -20,7 +20,7 @@ impl Handle<DeleteRecordsRequest> for Node {
         context: &Context,
         request: DeleteRecordsRequest,
     ) -> HandlerResponse<DeleteRecordsResponse, FileSlice> {
-        // Removes duplicate partitions: the last offset counts. Topics without partitions are dropped.
+        // Removes duplicate partitions: the last offset wins. Topics without partitions are dropped.
         let mut topics: IndexMap<_, IndexMap<i32, i64>> = IndexMap::new();
         for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
             let requested = topic.partitions.iter().map(|requested| (requested.partition_index, requested.offset));

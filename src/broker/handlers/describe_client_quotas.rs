@@ -50,7 +50,7 @@ impl Handle<DescribeClientQuotasRequest> for Node {
 
 /// The entities to describe.
 struct Filter {
-    /// The types that an entity must have: with this name, the default (`None`), or any.
+    /// The entity types required, each matched by exact name, as the default entity (`None`), or by any name.
     types: BTreeMap<String, Match>,
     /// True if an entity must have no other types.
     is_strict: bool,

@@ -26,8 +26,8 @@ impl Handle<DescribeProducersRequest> for Node {
         let rights = self.authorization(context);
         for topic in request.topics {
             let is_authorized = TopicName::check(&topic.name).is_err() || rights.topic(AclOperation::Read, &topic.name);
-            // Apache Kafka describes a duplicate partition each time. Here a long request gets each partition once: the
-            // producers of one may be many.
+            // Apache Kafka repeats duplicate partitions in the response. Long requests are deduplicated here, because a
+            // partition may have many producers.
             let (is_short, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
             let indexes = topic.partition_indexes.iter().filter(|index| is_short || seen.insert(**index));
             let mut metrics = None;

@@ -50,7 +50,7 @@ fn failed(error: ErrorCode) -> TransactionState {
     TransactionState::default().with_error_code(error.code())
 }
 
-/// Describes a transaction, without topics that the client may not know.
+/// Describes a transaction, without topics that the client is not authorized to describe.
 fn describe(transaction: &Transaction, rights: &Authorization) -> TransactionState {
     let mut topics: BTreeMap<&TopicName, Vec<i32>> = BTreeMap::new();
     for at in &transaction.partitions {

@@ -118,7 +118,7 @@ impl Node {
             let is_replaced = || session_id != 0 && !node.sessions.has(session_id);
             let mut fetched = node.read_when_ready(&partitions, &params, is_replaced).await;
             drop(permit);
-            // All topics existed when the fetch was parked.
+            // A topic id that is unknown now was deleted while the fetch was parked.
             fetched.replace_unknown_topic_ids(|_| ErrorCode::UnknownTopicOrPartition);
             node.fetch_response(&context, &session, follower >= 0, fetched)
         }))
@@ -183,7 +183,7 @@ impl Node {
                 Some((topic, is_authorized)) if *topic == key.topic => is_authorized,
                 _ => match &key.topic {
                     TopicKey::Name(name) => rights.topic(AclOperation::Read, name),
-                    // Unknown ids have an error of their own.
+                    // Unknown ids pass here, and fail later with UNKNOWN_TOPIC_ID.
                     TopicKey::Id(id) => {
                         let topic = published.image.topic_by_id(*id);
                         topic.is_none_or(|topic| rights.topic(AclOperation::Read, &topic.name))
@@ -247,7 +247,7 @@ impl Node {
                 topic.partitions.push(partition);
             }
         }
-        // Followers have the endpoints of other brokers from the metadata.
+        // Send no endpoints to followers: they get them from the metadata.
         let endpoints = if to_follower { Vec::new() } else { self.endpoints_of(&leaders, context) };
         let error = (response.error != ErrorCode::None).then_some(response.error);
         let response = fetch::Response { error, session_id: response.session_id, topics, endpoints };

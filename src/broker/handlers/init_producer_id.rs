@@ -35,7 +35,7 @@ impl Handle<InitProducerIdRequest> for Node {
         }
         let expected =
             ProducerIdAndEpoch { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
-        // Either both are set or none.
+        // Producer id and epoch must be both set or both unset.
         if (expected.id == ProducerId::NONE) != (expected.epoch == ProducerEpoch::NONE) {
             return respond(Err(ErrorCode::InvalidRequest)).into();
         }

@@ -112,8 +112,8 @@ impl Node {
             VisibleEnd::LogEnd => log.end_offset(),
         };
         let storage = |error| self.read_failed(&partition.id, &error);
-        // Records above the known high watermark may be committed all the same, so the response must not be that there
-        // are none (KIP-207).
+        // A new leader's high watermark may lag behind the committed records, so the response must not claim that there
+        // are none above it (KIP-207).
         let may_lag = !matches!(visible_end, VisibleEnd::LogEnd) && partition.is_high_watermark_behind();
         let unknown = || if may_lag { Err(ErrorCode::OffsetNotAvailable) } else { Ok(None) };
         let within = |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {

@@ -116,7 +116,7 @@ impl Filter {
 /// Compiles an expression that matches whole ids.
 fn compile(pattern: &str) -> Option<Regex> {
     let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(REGEX_SIZE_LIMIT).build().ok();
-    // Alone first: a superfluous bracket would close the group.
+    // Validate the bare pattern first: an unbalanced `)` would close the group that wraps it below.
     build(pattern)?;
     build(&format!(r"\A(?:{pattern})\z"))
 }

@@ -39,7 +39,7 @@ impl Handle<MetadataRequest> for Node {
         let published = self.published();
         let (image, rights) = (&published.image, self.authorization(context));
         let mut topics = Vec::new();
-        // In the response after all others, without what they would disclose.
+        // Unauthorized topics come last in the response, with only the name or id that the client sent.
         let mut denied = Vec::new();
         match requested {
             None => {

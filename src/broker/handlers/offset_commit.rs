@@ -60,8 +60,8 @@ impl Handle<OffsetCommit> for Node {
     }
 }
 
-/// Returns the topics and partitions that exist and that the client may read, as requested and as the coordinator takes
-/// them. The errors of all others go to `missing`.
+/// Returns the topics and partitions that exist and that the client may read, both in the request's format and in the
+/// coordinator's. The errors of all others go to `missing`.
 pub(super) fn existing_topics(
     image: &Image,
     rights: &Authorization,

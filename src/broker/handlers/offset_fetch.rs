@@ -96,8 +96,8 @@ impl Node {
         }
         let published = self.published();
         let mut unknown = Vec::new();
-        // Apache Kafka returns a duplicate partition each time. Here a long request gets each partition once: its
-        // metadata may be a thousand times as long as its entry in the request.
+        // Apache Kafka repeats duplicate partitions in the response. Long requests are deduplicated here, because an
+        // offset's metadata may be a thousand times the size of its request entry.
         let requested = group.topics.iter().flatten().map(|topic| topic.partition_indexes.len()).sum::<usize>();
         let mut seen = BTreeSet::new();
         let mut is_new = |partition| requested <= LONG_REQUEST_ENTRIES || seen.insert(partition);
@@ -146,8 +146,9 @@ impl GroupFetch {
         let fetched = match group_result(pending).await {
             Ok(Response::OffsetFetch(fetched)) => fetched,
             Ok(_) => Err(ErrorCode::UnknownServerError),
-            // A commit that the fetch depends on is not replicated in time. Java consumers before 3.9 fail on this error,
-            // but look for the coordinator and try again on the other one (`handleOffsetFetchException`).
+            // A commit that the fetch depends on was not replicated in time. Java consumers before 3.9 fail on
+            // COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator and retry on NOT_COORDINATOR
+            // (`handleOffsetFetchException`).
             Err(ErrorCode::CoordinatorNotAvailable) => Err(ErrorCode::NotCoordinator),
             Err(error) => Err(error),
         };
@@ -157,7 +158,7 @@ impl GroupFetch {
             Ok(topics) => {
                 let image = node.published();
                 let topics = topics.into_iter().filter_map(|mut topic| {
-                    // A request for all topics returns those that the client may know.
+                    // A request for all topics returns those that the client may describe.
                     if requested.is_none() && !rights.topic(AclOperation::Describe, &topic.name) {
                         return None;
                     }
@@ -190,7 +191,7 @@ fn to_topic_response(topic: FetchedTopic, by_id: bool) -> OffsetFetchResponseTop
     }
 }
 
-/// Builds the response for a single group. The oldest versions have errors of partitions only.
+/// Builds the response for a single group. The oldest versions have only per-partition errors.
 fn to_single_group_response(group: GroupOffsets, has_group_error: bool) -> OffsetFetchResponse {
     let GroupOffsets { response, requested } = group;
     let error = response.error_code;

@@ -30,7 +30,7 @@ use crate::node::{FileSlice, Node};
 use crate::partition::{LeaderAppend, LeaderAppendError, Partition};
 use crate::text::{text, text_or_null, topic_name};
 
-/// Time within which all brokers have published a new topic.
+/// Maximum wait for an unknown topic id to appear in this broker's metadata.
 const METADATA_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The response for a partition to which nothing was appended.
@@ -72,7 +72,7 @@ impl Handle<ProduceRequest> for Node {
             && is_transactional
             && rejection.is_none()
         {
-            // Boxed, so that other requests do not carry its state.
+            // Boxed to keep the future of non-transactional requests small.
             match Box::pin(self.verify_partitions(context, id, &topics, &rights)).await {
                 Ok(partitions) => verified = partitions,
                 Err(error) => rejection = Some((error, None)),
@@ -333,7 +333,7 @@ fn append_to(
     })
 }
 
-/// Removes duplicate topics and partitions as Kafka's map does: the last one counts. Topics without partitions are
+/// Removes duplicate topics and partitions as Kafka's map does: the last one wins. Topics without partitions are
 /// dropped.
 fn deduplicate(topics: Vec<TopicProduceData>) -> Vec<TopicProduceData> {
     if let [topic] = &*topics
@@ -362,8 +362,8 @@ fn are_distinct<T: Ord>(mut all: Vec<T>) -> bool {
     all.is_sorted_by(|a, b| a < b)
 }
 
-/// Returns true if the response has the log start offset beside the error: not if the error concerns the bytes as a
-/// whole (`ReplicaManager.appendRecordsToLeader`, `ProduceRequest.validateRecords`).
+/// Returns true if the error response includes the log start offset. It is omitted for errors that concern the records
+/// as a whole (`ReplicaManager.appendRecordsToLeader`, `ProduceRequest.validateRecords`).
 fn has_log_start_offset(error: &ValidationError, records: &[u8]) -> bool {
     let whole = [
         ErrorCode::CorruptMessage,
@@ -384,8 +384,9 @@ fn is_one_batch(records: &[u8]) -> bool {
     end_of(0).is_some_and(|end| records.get(16) == Some(&2) && end_of(end).is_none())
 }
 
-/// Returns true if the first batch of any partition is transactional. Fails if the start of one cannot be a batch,
-/// which rejects the whole request (`RequestUtils.hasTransactionalRecords`, `ByteBufferLogInputStream`).
+/// Returns true if the first batch of any partition is transactional. Fails if a partition's records do not start with
+/// a valid batch header, which rejects the whole request (`RequestUtils.hasTransactionalRecords`,
+/// `ByteBufferLogInputStream`).
 fn has_transactional(request: &ProduceRequest) -> Result<bool, BatchError> {
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     for records in partitions.filter_map(|partition| partition.records.as_deref()) {

@@ -85,7 +85,8 @@ impl Node {
         let append = TransactionalAppend { transactional_id: transactional_id.to_owned(), producer, partitions };
         let result = self.verify_transaction(context, &append).await.pop();
         result.unwrap_or(Err(ErrorCode::UnknownServerError)).map_err(|error| match error {
-            // Older clients do not retry after this one, and after others they look up the coordinator first.
+            // Older clients do not retry NETWORK_EXCEPTION. They retry COORDINATOR_LOAD_IN_PROGRESS, without a needless
+            // coordinator lookup.
             ErrorCode::NetworkException => ErrorCode::CoordinatorLoadInProgress,
             error => error,
         })

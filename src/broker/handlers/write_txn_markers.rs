@@ -163,8 +163,8 @@ fn transaction_check(marker: &WritableTxnMarker) -> TransactionCheck {
     if marker.transaction_version >= 2 { TransactionCheck::BumpedEpoch } else { TransactionCheck::EpochOnly }
 }
 
-/// Waits for a group coordinator. Transaction coordinators do not expect its errors, so that they get
-/// NOT_LEADER_OR_FOLLOWER, after which they try again.
+/// Waits for a group coordinator's reply. Coordinator errors become NOT_LEADER_OR_FOLLOWER, which transaction
+/// coordinators expect and retry.
 async fn group_error(reply: PendingGroupReply) -> ErrorCode {
     match group_result(reply).await {
         Ok(Response::EndTransaction(error)) => error,

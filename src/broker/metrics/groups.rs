@@ -1,4 +1,4 @@
-//! The lag of the groups that this broker coordinates, under the names of `kafka_exporter`.
+//! The lag of the groups that this broker coordinates, with the metric names of `kafka_exporter`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,12 +15,12 @@ use crate::groups::group_result;
 use crate::node::Node;
 use crate::text::topic_name;
 
-/// Time limit for the end offsets of the partitions that another broker leads. Their lag is not reported after it.
+/// Timeout for fetching end offsets from another broker. On timeout, the lag of its partitions is not reported.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The timestamp that stands for the end of a partition.
 const LATEST: i64 = -1;
-/// Limit for the text of all groups. Clients choose the number and the names of groups, and a single committed offset
-/// adds lines for all partitions of its topic.
+/// Size limit for the group metrics in one scrape. Clients choose the number and the names of groups, and a single
+/// committed offset adds lines for all partitions of its topic.
 const MAX_BYTES: usize = 64 << 20;
 /// The longest line without the names of its group and topic, in bytes.
 const LINE_BYTES: usize = 110;
@@ -29,7 +29,7 @@ const LINE_BYTES: usize = 110;
 pub struct Groups {
     /// Sorted by name.
     reported: Vec<Group>,
-    /// The number of groups that exceed [`MAX_BYTES`].
+    /// The number of groups omitted to stay within [`MAX_BYTES`].
     omitted: usize,
     end_offsets: BTreeMap<(TopicName, PartitionIndex), Offset>,
 }
@@ -109,7 +109,8 @@ impl Groups {
 }
 
 impl Group {
-    /// Returns an upper bound for the text of the group: a line for its members, and two for each partition and topic.
+    /// Returns an upper bound for the size of the group's metrics: a line for its members, and two for each partition
+    /// and topic.
     fn max_bytes(&self) -> usize {
         // Escaping may double the name.
         let line = LINE_BYTES + 2 * self.name.len();
@@ -159,8 +160,8 @@ async fn groups(node: &Node) -> Vec<Group> {
     groups
 }
 
-/// Returns the high watermarks of partitions, those of other leaders too. Partitions whose leader does not respond are
-/// missing.
+/// Returns the high watermarks of partitions, including those led by other brokers. Partitions whose leader does not
+/// respond are missing.
 async fn end_offsets(
     node: &Node,
     pool: &Pool,

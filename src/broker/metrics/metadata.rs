@@ -44,7 +44,7 @@ impl UncleanElections {
     }
 }
 
-/// Returns the number of partitions that got a leader without all records: it has to recover.
+/// Returns the number of partitions whose leader was elected uncleanly, that is, which have started to recover.
 fn unclean_elections(before: &Image, image: &Image) -> u64 {
     let is_recovering = |image: &Image, topic, index| {
         let topic = image.topic_by_id(topic);
@@ -77,7 +77,7 @@ pub fn write_quorum(
     page.value(&metrics::RAFT_CURRENT_VOTE, f64::from(vote.0));
     page.value(&metrics::RAFT_CURRENT_EPOCH, f64::from(status.epoch.0));
     page.value(&metrics::RAFT_HIGH_WATERMARK, status.end.0 as f64);
-    // The log has committed records only.
+    // The log end offset equals the high watermark: the metadata log holds only committed records.
     page.value(&metrics::RAFT_LOG_END_OFFSET, status.end.0 as f64);
     page.value(&metrics::METADATA_APPLIED_OFFSET, (applied.end.0 - 1) as f64);
     let records = rates.metadata_records.update(status.end.0 as f64);
@@ -99,8 +99,8 @@ pub fn write_raft_channel(page: &mut Page, channel: &ChannelMetrics) {
     page.value(&metrics::RAFT_INCOMING_BYTES, channel.incoming_bytes.get() as f64);
 }
 
-/// Writes the metrics that controllers have of the whole cluster. Those that dashboards sum over all nodes are 0 where
-/// the controller is not the active one.
+/// Writes the controller's cluster-wide metrics. Standby controllers report 0 for those that dashboards sum over all
+/// nodes.
 pub fn write_cluster(page: &mut Page, image: &Image, is_active: bool, unclean_elections: &UncleanElections) {
     let if_active = |count: usize| if is_active { count as f64 } else { 0.0 };
     let partitions = || image.topics().flat_map(|topic| topic.partitions.values());

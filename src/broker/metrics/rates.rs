@@ -1,4 +1,4 @@
-//! Rates that dashboards show as such, instead of deriving them from a counter.
+//! Precomputed rates, for dashboards that expect a gauge instead of deriving the rate from a counter.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 /// Shortest time over which a rate is averaged.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The increase of a total per second, in the time between two requests for the metrics.
+/// The per-second increase of a counter between two scrapes.
 #[derive(Default)]
 pub struct Rate(Mutex<Option<Measured>>);
 
@@ -28,12 +28,13 @@ pub struct Rates {
     pub metadata_records: Rate,
     /// Commits of the metadata log.
     pub commits: Rate,
-    /// The milliseconds that they took.
+    /// Time spent on metadata log commits, in milliseconds.
     pub commit_ms: Rate,
 }
 
 impl Rate {
-    /// Returns the rate, given the present total. It is that of the last interval of at least 10 seconds, and 0 before.
+    /// Takes the current total and returns the rate over the last window of at least 10 seconds; 0 until the first
+    /// window ends.
     pub fn update(&self, total: f64) -> f64 {
         self.update_at(monotonic(), total)
     }

@@ -9,11 +9,11 @@ use crate::node::Node;
 /// The slot of fetches by followers, after those of all API keys.
 pub const FETCH_FOLLOWER: usize = telemetry::RequestMetrics::SLOTS - 1;
 
-/// The values of `BrokerState`. Metrics are served from the time on at which the broker is running.
+/// The values of `BrokerState`. Metrics are served only once the broker is running.
 const RUNNING: f64 = 3.0;
 const SHUTTING_DOWN: f64 = 6.0;
 
-/// Writes the metrics. `starts_interval` begins a new interval for the quantiles.
+/// Writes the metrics. `starts_interval` begins a new window for the quantiles.
 pub fn write(page: &mut Page, node: &Node, connections: &ConnectionCounts, starts_interval: bool) {
     let requests = node.metrics.requests.collect(starts_interval);
     let mut family = page.family(&metrics::REQUESTS);
@@ -45,7 +45,7 @@ fn write_broker(page: &mut Page, node: &Node) {
     page.value(&metrics::BROKERS, alive as f64);
     let state = if node.lifecycle.is_running() { RUNNING } else { SHUTTING_DOWN };
     page.value(&metrics::BROKER_STATE, state);
-    // Clients connect to the first listener, most often.
+    // Report the first listener's address: it is usually the one that clients use.
     if let Some(endpoint) = published.image.brokers.get(&node.id()).and_then(|broker| broker.end_points.first()) {
         let address = format!("{}:{}", endpoint.host, endpoint.port);
         page.family(&metrics::BROKER_INFO).add(&[("id", &node.id().to_string()), ("address", &address)], 1.0);

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use super::Partition;
 
-/// Copy steps while appends are blocked, before the replacement is given up and tried again later.
+/// Maximum number of copy steps while appends are blocked. If more are needed, the replacement is retried later.
 const LAST_STEPS: usize = 4;
 /// Bytes copied in each of these steps, at most.
 const LAST_BYTES: usize = 256 << 10;

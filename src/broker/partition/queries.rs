@@ -58,12 +58,12 @@ impl Partition {
         self.follower_throttled.store(follower, Ordering::Relaxed);
     }
 
-    /// Returns true if bytes sent to followers count for `leader.replication.throttled.rate`.
+    /// Returns true if bytes sent to followers count towards `leader.replication.throttled.rate`.
     pub fn is_leader_throttled(&self) -> bool {
         self.leader_throttled.load(Ordering::Relaxed)
     }
 
-    /// Returns true if bytes fetched from the leader count for `follower.replication.throttled.rate`.
+    /// Returns true if bytes fetched from the leader count towards `follower.replication.throttled.rate`.
     pub fn is_follower_throttled(&self) -> bool {
         self.follower_throttled.load(Ordering::Relaxed)
     }

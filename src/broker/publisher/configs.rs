@@ -13,8 +13,8 @@ use crate::node::Node;
 use crate::topic_settings::TopicSettings;
 
 impl Node {
-    /// Sets `min.insync.replicas` of partitions that change at the same time, before they do: a new leader must not commit
-    /// anything with the old value.
+    /// Sets a changed `min.insync.replicas` before the partition changes in the same delta are applied: a new leader
+    /// must not commit anything with the old value.
     pub(super) fn prepare_min_isr(&self, image: &Image, delta: &Delta, has_new_defaults: bool) {
         let config = self.config();
         for (id, partitions) in &delta.topics {

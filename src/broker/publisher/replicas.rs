@@ -118,7 +118,7 @@ impl Node {
     /// Handles a log that cannot be opened: its partition is offline.
     fn log_not_opened(&self, at: &TopicPartition, it: &LogToOpen<'_>, error: &CreateError, unopened: &Unopened) {
         let id = it.topic.id;
-        // Failed directories and damaged logs do not recover: only the metadata can assign another directory.
+        // Do not retry failed directories or damaged logs: only a new directory assignment can help.
         if !matches!(error, CreateError::Offline(_) | CreateError::Corrupt(_)) {
             self.partitions.add_unopened(id, at.partition);
         }
@@ -134,8 +134,8 @@ impl Node {
         }
     }
 
-    /// Makes the replica a leader or a follower. Returns a follower, to fetch it from its leader. Before this broker
-    /// has registered, it leads nothing: the metadata still shows its previous broker epoch.
+    /// Makes the replica a leader or a follower. For a follower, returns the partition to add to the fetchers. Before
+    /// this broker has registered, it leads nothing: the metadata still shows its previous broker epoch.
     fn apply_role(&self, partition: &Arc<Partition>, registered: &PartitionRegistration) -> Option<FollowerPartition> {
         let (leader, epoch) = (registered.leader, registered.leader_epoch);
         if leader != self.id() || self.epoch() == BrokerEpoch(-1) {

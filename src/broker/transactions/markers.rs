@@ -21,7 +21,7 @@ use crate::node::Node;
 /// Limit for the partitions in one request. A single marker may have more.
 const MAX_PARTITIONS: usize = 10_000;
 
-/// The result of each partition that has one.
+/// Results by partition. A partition without an entry needs a retry.
 type Results = BTreeMap<TopicPartition, ErrorCode>;
 
 /// The channels to other brokers.
@@ -93,7 +93,7 @@ impl Channel {
         self.queue.lock().push_back(QueuedMarker { marker, results });
         loop {
             let pool = self.pool.lock().await;
-            // An earlier request may have had this marker.
+            // An earlier request may already have sent this marker.
             match received.try_recv() {
                 Ok(results) => return results,
                 Err(oneshot::error::TryRecvError::Closed) => return Results::new(),
@@ -155,7 +155,7 @@ async fn call(
 }
 
 /// Groups partitions by leader and topic. Returns a result for those that no longer exist; partitions without a leader
-/// are in neither.
+/// get neither a destination nor a result.
 fn destinations(
     image: &Image,
     partitions: impl IntoIterator<Item = TopicPartition>,

@@ -11,7 +11,7 @@ use super::markers::MarkerSender;
 use crate::coordinators::{CoordinatorShard, EncodedRecord, ShardEffect};
 use crate::node::Node;
 
-/// Requests with more partitions than this are decided on threads that may block.
+/// Requests with more partitions than this are decided on blocking threads.
 const MANY_PARTITIONS: usize = 1000;
 
 /// Work that needs other nodes.
@@ -66,7 +66,7 @@ impl CoordinatorShard for Transactions {
             Command::WriteMarkers(request) => {
                 Some(Event::MarkersWritten(services.markers.write(&node, request, epoch).await))
             }
-            // One at a time: all coordinators share the block of this broker.
+            // Allocate a single id: all coordinators share this broker's block of producer ids.
             Command::AllocateProducerId => Some(Event::ProducerIds(match node.next_producer_id().await {
                 Ok(id) => id.0..id.0.saturating_add(1),
                 Err(error) => {

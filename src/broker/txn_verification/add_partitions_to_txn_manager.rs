@@ -1,5 +1,5 @@
-//! Requests to transaction coordinators (`AddPartitionsToTxnManager`): one at a time for each broker, with all
-//! transactions that wait for its coordinators.
+//! Requests to transaction coordinators (`AddPartitionsToTxnManager`): one in flight per broker, batching all
+//! transactions pending for that broker.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -83,7 +83,7 @@ async fn send_all(node: Arc<Node>, broker: Arc<CoordinatorBroker>) {
             Some(response) => errors_by_transaction(response),
             None => Err(ErrorCode::NetworkException),
         };
-        // A client that does not wait any more has closed its connection.
+        // Ignore send errors: the receiver is gone if the client has disconnected.
         match result {
             Err(error) => transactions.into_iter().for_each(|it| drop(it.waiter.send(Err(error)))),
             Ok(mut errors) => transactions.into_iter().for_each(|it| {
@@ -139,7 +139,7 @@ fn errors_by_transaction(
     let code = |code| ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
     match code(response.error_code) {
         ErrorCode::None => {}
-        // The client has no part in what brokers may do.
+        // This broker lacks the permission, not the client, so do not pass the error on.
         ErrorCode::ClusterAuthorizationFailed => return Err(ErrorCode::InvalidTxnState),
         error => return Err(error),
     }

@@ -1,5 +1,5 @@
-//! `ottla kafka-topics` (`TopicCommand`): lists, creates, describes and deletes topics. The output is that of Kafka's tool as
-//! far as it goes.
+//! `ottla kafka-topics` (`TopicCommand`): lists, creates, describes and deletes topics. The output is a subset of what
+//! Kafka's tool prints.
 
 use anyhow::{Context, Result, bail};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -14,7 +14,7 @@ use tools::queries::Cluster;
 use super::{connect, line};
 use crate::args::Topics;
 
-/// Time that the controller has for a change, in milliseconds.
+/// The timeout sent in admin requests, in milliseconds.
 const TIMEOUT_MS: i32 = 30_000;
 
 /// Runs the command and returns its output.

@@ -18,7 +18,7 @@ pub fn validate_broker_dynamic(name: &str, value: &str, per_broker: bool) -> Res
 }
 
 /// Validates the complete new dynamic configs of this node (`per_broker`) or of all brokers
-/// (`DynamicBrokerConfig.validate`). They are applied to this node's configuration on trial.
+/// (`DynamicBrokerConfig.validate`), by applying them to a copy of this node's configuration.
 ///
 /// # Errors
 /// `INVALID_REQUEST`, as from Kafka's brokers (KAFKA-13609).
@@ -93,8 +93,8 @@ fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), Strin
     check_listeners(old, new)
 }
 
-/// Requires the new size of a thread pool to be between half and double the present one. The messages for the cleaner
-/// differ.
+/// Requires the new size of a thread pool to be between half and double its current size. The log cleaner has its own
+/// error messages.
 fn check_thread_pool(name: &str, old: i64, new: i64) -> Result<(), String> {
     let [none, few, many] = match name {
         "log.cleaner.threads" => [

@@ -48,7 +48,7 @@ static MATCHED: &[&str] = &[
     "client_source_port",
 ];
 
-/// Returns whether a regular expression has balanced brackets. The broker that uses it compiles it.
+/// Returns whether a regular expression has balanced brackets. The pattern is only compiled later, on the broker.
 fn balanced(pattern: &str) -> bool {
     let mut open = Vec::new();
     let mut chars = pattern.chars();

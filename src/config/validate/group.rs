@@ -23,7 +23,7 @@ pub fn validate_group_configs(node: &NodeConfig, new: &Settings) -> Result<(), A
     check_names(Scope::Group, new, "Unknown group config name: ").map_err(AlterConfigError::config)?;
     let r = resolve_group(node, new).map_err(AlterConfigError::config)?;
     for (name, min, max) in GROUP_BOUNDS {
-        // An interval that the group does not override is the brokers' dynamic value, which is not checked here.
+        // Skip assignment intervals that the group does not override: they come from the dynamic broker config.
         if name.ends_with("assignment.interval.ms") && !new.contains_key(*name) {
             continue;
         }

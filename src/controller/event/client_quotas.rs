@@ -32,6 +32,6 @@ pub struct LimitedClient {
     pub user: String,
     /// The `client.id`.
     pub client_id: String,
-    /// The consequence of a quota that is used up.
+    /// Selects whether a request over the quota is rejected or only throttled.
     pub strictness: Strictness,
 }

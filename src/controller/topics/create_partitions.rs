@@ -56,7 +56,7 @@ fn new_partitions(
     }
     quota.take(image, additional)?;
     if additional > room {
-        // Kafka's record list is full here, which it reports without a message.
+        // Too many records for one request. Kafka returns this error, without a message.
         return Err(ApiError::code(ErrorCode::UnknownServerError));
     }
     let factor = topic.partitions.values().next().map_or(1, |partition| partition.replicas.len());

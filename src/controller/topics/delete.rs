@@ -25,7 +25,7 @@ impl Controller {
         let mut results = Vec::new();
         for topic in &request.topics {
             if topic.name.is_none() && both_ways.contains(&topic.id) {
-                continue; // The entry with the name gets the result.
+                continue; // Also requested by name: that entry gets the result.
             }
             let duplicated = match &topic.name {
                 Some(name) => topic.id.is_zero() && names_twice.contains(name.as_str()),

@@ -6,7 +6,7 @@ use model::{DirectoryId, LeaderEpoch, NodeId, Offset, Timestamp};
 
 /// An observer is listed for this long after its last fetch (`LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
 const SESSION_MS: i64 = 300_000;
-/// Limit for observers; no cluster has so many.
+/// The maximum number of observers that are tracked; far more than any real cluster has.
 const MAX_OBSERVERS: usize = 10_000;
 
 /// Observers that have fetched in the present leader epoch.

@@ -11,8 +11,8 @@ use wire::Context;
 use super::ControllerNode;
 
 impl ControllerNode {
-    /// As [`ControllerNode::submit`], within the quota of the request's client. Also returns the time for which the
-    /// client is to be throttled.
+    /// Like [`ControllerNode::submit`], but subject to the client's controller mutation quota. Also returns the
+    /// throttle time.
     pub async fn submit_limited(&self, context: &Context, event: Event) -> (Result<Reply, SubmitError>, Duration) {
         if !has_partition_quotas(&self.image()) {
             return (self.submit(event).await, Duration::ZERO);

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use telemetry::ChannelMetrics;
 use tls::SharedConfig;
 
-/// Limit for learned addresses; no cluster has so many controllers.
+/// The maximum number of learned addresses; far more than any real cluster has controllers.
 const MAX_LEARNED: usize = 100;
 
 /// Addresses of the controllers.

@@ -1,5 +1,5 @@
-//! Fetches the metadata log for a node that is no controller: Kafka's Fetch and FetchSnapshot to the active controller
-//! (KIP-595, KIP-630). Any configured controller knows which one that is.
+//! Fetches the metadata log on a broker-only node, by sending Fetch and FetchSnapshot to the active controller
+//! (KIP-595, KIP-630). The active controller is discovered through any configured controller.
 
 use std::io;
 use std::sync::Arc;
@@ -82,7 +82,7 @@ impl MetadataFetcher {
                 }
             };
             let limit = self.request_timeout + Duration::from_millis(MAX_WAIT_MS.unsigned_abs().into());
-            // A large response may take longer than the timeout, as long as bytes of it arrive.
+            // The timeout is an idle timeout: a large response may take longer, as long as bytes keep arriving.
             let response = connection.call_with_idle_timeout(request, limit).await?;
             self.state.lock().connection = Some((target.clone(), connection));
             Ok(response)
@@ -95,7 +95,7 @@ impl MetadataFetcher {
         })
     }
 
-    /// Records the leader from a response. Returns true if it is another leader or epoch.
+    /// Records the leader from a response. Returns true if the leader or the epoch changed.
     fn update_leader(&self, leader: NodeId, epoch: LeaderEpoch, endpoint: Option<(String, u16)>) -> bool {
         if let (true, Some(address)) = (leader.0 >= 0, endpoint) {
             self.addresses.learn(leader, address);

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Addresses;
 
-/// Limit for messages without a response on one connection.
+/// The maximum number of messages in flight on one connection.
 const MAX_IN_FLIGHT: usize = 64;
 
 /// Connections to the other voters.
@@ -31,7 +31,7 @@ struct VoterChannel {
     current: Mutex<Option<mpsc::Sender<PendingMessage>>>,
 }
 
-/// Another voter's address, and how to connect to it, and the timeout for that.
+/// Another voter's address, connection settings and connect timeout.
 struct Listener {
     host: String,
     port: u16,
@@ -69,7 +69,7 @@ impl Transport for VoterTransport {
         let sent = voter_channel.enqueue(message);
         Box::pin(async move {
             let (connection, received) = sent?;
-            // After a timeout new messages take a new connection; earlier ones still wait on this one.
+            // If the caller times out, later messages use a new connection. Those in flight stay on this one.
             let mut guard = RetireOnTimeout { voter_channel, connection: Some(connection) };
             let response = received.await;
             guard.connection = None;
@@ -106,7 +106,7 @@ impl VoterChannel {
     }
 }
 
-/// Retires its connection when it is dropped before the response came, unless the connection was taken out.
+/// Retires the connection on drop, that is, when the caller times out. Set `connection` to `None` to disarm it.
 struct RetireOnTimeout {
     voter_channel: Arc<VoterChannel>,
     connection: Option<mpsc::Sender<PendingMessage>>,
@@ -120,7 +120,7 @@ impl Drop for RetireOnTimeout {
     }
 }
 
-/// Runs one connection. Its queue ends once it is retired.
+/// Runs one connection. Retiring the connection closes `messages`.
 async fn run_connection(listener: Arc<Listener>, mut messages: mpsc::Receiver<PendingMessage>) {
     let in_flight = Mutex::new(VecDeque::new());
     let deadline = host::clock::monotonic().plus(listener.timeout);
@@ -147,8 +147,8 @@ async fn run_connection(listener: Arc<Listener>, mut messages: mpsc::Receiver<Pe
 /// Correlation ids of the messages in flight, and the channels for their responses.
 type InFlight = Mutex<VecDeque<(i32, oneshot::Sender<io::Result<Bytes>>)>>;
 
-/// Sends messages as they arrive, until the session on the connection ends: later ones take a new connection. Once the
-/// queue ends, waits up to the timeout for the responses that are missing.
+/// Sends queued messages. When the SASL session expires, closes the queue, so that later messages use a new connection.
+/// Once the queue is closed and drained, waits up to `timeout` for outstanding responses.
 async fn send_messages(
     requests: &RequestSender,
     (messages, mut session_end): (&mut mpsc::Receiver<PendingMessage>, Option<Instant>),

@@ -92,7 +92,7 @@ fn options() -> SocketOptions {
 }
 
 impl Connection {
-    /// Returns true if a request is sent on this connection.
+    /// Returns true if [`Self::until_end`] sends ApiVersions on this connection, that is, if the listener has no TLS.
     pub fn sends_request(&self) -> bool {
         self.is_unencrypted
     }
@@ -114,7 +114,7 @@ impl Connection {
             self.requests.send(&PeerVersions::request(0, CLIENT_ID).map_err(io::Error::other)?).await?;
         }
         let mut received = 0;
-        // Wakes up without data sometimes, but does not spin: all available bytes are read.
+        // `readable` may wake spuriously, but the loop does not spin: it reads until the socket would block.
         loop {
             self.read.readable().await?;
             let mut buffer = [0; 1024];

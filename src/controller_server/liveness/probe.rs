@@ -14,7 +14,7 @@ use quorum::{Quorum, Status};
 
 use super::connection::{self, ConnectResult, ConnectionEnd};
 
-/// Delays after connections that the broker closed soon after they were established: it does not want them.
+/// Reconnect backoff while the broker keeps closing connections soon after accepting them.
 const CLOSED_MS: &[u64] = &[0, 20, 50, 100, 250, 500, 1_000];
 /// Delays after refused connections.
 const REFUSED_MS: &[u64] = &[20, 50, 100, 250];
@@ -22,13 +22,13 @@ const REFUSED_MS: &[u64] = &[20, 50, 100, 250];
 const INCONCLUSIVE_MS: &[u64] = &[100, 250, 500, 1_000];
 /// Time limit for the ApiVersions response of a serving broker.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
-/// A connection that lasted this long was accepted by the broker.
+/// A connection that lasts this long counts as stable, and resets the reconnect backoff.
 const ACCEPTED_MS: u64 = 5_000;
 
 /// History of the broker's connections.
 #[derive(Clone, Copy, Default)]
 struct ConnectionHistory {
-    /// A connection ended and the next one was refused: any later listener is another incarnation.
+    /// A connection ended and the next one was refused, so any process that listens there later is a new incarnation.
     is_dead: bool,
     /// The leader epoch in which the death was reported to this node as the active controller.
     reported_in: Option<LeaderEpoch>,
@@ -46,7 +46,7 @@ struct RetryDelay {
 }
 
 impl RetryDelay {
-    /// Returns the next delay of `steps`; starts over if the last result was another one.
+    /// Returns the next delay in `steps`. Starts over if the previous call used different steps.
     fn next_delay(&mut self, steps: &'static [u64]) -> Duration {
         if self.delays != steps {
             *self = Self { delays: steps, attempt: 0 };
@@ -91,14 +91,14 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                     tokio::select! {
                         biased;
                         end = &mut ended => break end,
-                        // The next incarnation may listen before any connection was refused.
+                        // Connected, but no response: the broker may have restarted before any connection was refused.
                         () = host::task::sleep(RESPONSE_TIMEOUT), if is_new && is_silent() => {
                             if is_silent() {
                                 report(Evidence::Disconnected).await;
                                 report(Evidence::NotServing).await;
                             }
                         }
-                        // Or it may listen before this node became the active controller.
+                        // The broker died and restarted before this node became the active controller: report it now.
                         true = async { status.wait_for(is_unreported).await.is_ok() }, if is_new && history.is_dead => {
                             history.reported_in = Some(quorum.status().epoch);
                             report(Evidence::Disconnected).await;
@@ -120,8 +120,8 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                     tracing::debug!(broker = %broker.broker_id, "the broker closed a connection");
                     let next_delay = closed.next_delay(CLOSED_MS);
                     if next_delay.is_zero() {
-                        // Reports and reconnects side by side: a killed broker may listen again some milliseconds
-                        // later.
+                        // Report and reconnect concurrently, to see the refusal: a killed broker may be listening again
+                        // within milliseconds.
                         let again = connection::connect(&broker.end_points);
                         next = Some(tokio::join!(report(Evidence::Disconnected), again).1);
                         continue;
@@ -133,7 +133,8 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                 }
             }
             ConnectResult::Refused => {
-                // Both are reported again, in this order: a heartbeat that was in flight may have arrived in between.
+                // Report the disconnect again before the refusal: a heartbeat that was in flight may have cleared the
+                // earlier evidence.
                 if history.refused_since {
                     // The process may have been a voter too.
                     quorum.suspect(broker.broker_id);

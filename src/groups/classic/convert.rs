@@ -80,7 +80,7 @@ impl Groups {
         });
     }
 
-    /// Returns true if the offsets topic accepts the record of such a group.
+    /// Returns true if the group's record fits in a batch of the offsets topic.
     pub(crate) fn classic_record_fits(&mut self, now: Timestamp, group: &ClassicGroup, out: &mut Decision) -> bool {
         let ctx = GroupContext { settings: &self.settings, timers: &mut self.timers, now, out };
         ctx.fits_in_batch(&group.record(|member| member.assignment.clone()))

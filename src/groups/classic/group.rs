@@ -35,7 +35,7 @@ impl GroupState {
     }
 }
 
-/// A classic group that has members or waits for some. The module header lists its states.
+/// A classic group with members or pending members. The module header lists its states.
 #[derive(Clone, Debug)]
 pub(crate) struct ClassicGroup {
     pub(crate) id: GroupId,
@@ -183,8 +183,8 @@ impl ClassicGroup {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Removes a member, or an id that was given to a new one. Its parked requests fail with UNKNOWN_MEMBER_ID. The
-    /// history gets the `reason` if it was a member.
+    /// Removes a member or a pending member id. A member's parked requests fail with UNKNOWN_MEMBER_ID, and `reason` is
+    /// added to the group's history.
     pub(super) fn remove(&mut self, ctx: &mut GroupContext<'_>, id: &str, reason: &str) {
         if let Some(mut member) = self.members.shift_remove(id) {
             ctx.out.explain(&self.id, member.names(), reason);
@@ -206,7 +206,7 @@ impl ClassicGroup {
         self.pending_sync.remove(id);
     }
 
-    /// Takes the token of a parked join out of a member that is not in the map at this moment.
+    /// Takes the token of a member's parked JoinGroup request. `member` is a copy, or was taken out of `members`.
     pub(super) fn take_join(&mut self, member: &mut Member) -> Option<Token> {
         let token = member.join.take();
         self.awaiting_join -= usize::from(token.is_some());

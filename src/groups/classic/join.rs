@@ -79,7 +79,7 @@ impl Groups {
         let names = request.protocols.iter().map(|protocol| &protocol.name);
         let too_long = texts.into_iter().chain(names).any(|text| text.len() > MAX_STRING_LEN);
         if too_long || name.len() > MAX_STRING_LEN - "-00000000-0000-0000-0000-000000000000".len() {
-            return Err(ErrorCode::UnknownServerError); // It could not be encoded in a record.
+            return Err(ErrorCode::UnknownServerError); // The string is too long for a record.
         }
         Ok(())
     }
@@ -97,7 +97,7 @@ impl ClassicGroup {
             self.join_new(ctx, to, request);
         } else if self.pending_join.contains(request.member.as_str()) {
             if request.instance.is_some() {
-                // Kafka never gives such a member id to a static member and has no error code for it.
+                // Pending member ids are never given to static members. Kafka has no error code for this case.
                 ctx.respond(to, Response::JoinGroup(JoinGroupResult::failed(ErrorCode::UnknownServerError, "")));
                 return;
             }
@@ -108,8 +108,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Returns true if the member may join (`acceptJoiningMember`). While the group prepares a rebalance, only members
-    /// that have joined count, so that a group that is too large rejects the last ones.
+    /// Returns true if the member may join (`acceptJoiningMember`). During `PreparingRebalance`, only members that have
+    /// already rejoined count towards `group.max.size`, so an oversized group rejects the last members to rejoin.
     fn accepts_member(&self, ctx: &GroupContext<'_>, member: &str) -> bool {
         let max = usize::try_from(ctx.settings.max_size).unwrap_or_default();
         let known = self.members.get(member);
@@ -145,7 +145,7 @@ impl ClassicGroup {
         }
         ctx.set_timer(&self.id, Timer::Session(id.clone()), NEW_MEMBER_JOIN_TIMEOUT_MS);
         let topics = self.topics_in(&request.protocols);
-        // Java clients give their new member id as the reason for the second join (KIP-394).
+        // Omit a reason that only repeats the new member id, as Java clients send in their second join (KIP-394).
         let reason = request.reason.as_deref().filter(|reason| !reason.contains(&*id));
         let names = [&id, request.client_id.as_str(), &request.client_host];
         let joined = event(names, &with_reason("joined", reason));
@@ -175,13 +175,13 @@ impl ClassicGroup {
         }
         let same = self.members.get(request.member.as_str()).is_some_and(|it| it.protocols == request.protocols);
         match self.state {
-            // The response to its first join may have been lost.
+            // Resend the current generation: the member may have missed the previous JoinGroup response.
             GroupState::CompletingRebalance if same => {
                 let joined = self.join_result(&request.member);
                 ctx.respond(to, Response::JoinGroup(joined));
             }
-            // The group leader rejoins to trigger a new assignment, for example when topics have changed. A follower
-            // only receives the current generation.
+            // An unchanged follower just receives the current generation. The group leader does not take this path: it
+            // rejoins to trigger a new assignment, for example when topics have changed.
             GroupState::Stable if same && !self.is_leader(&request.member) => {
                 let joined = self.join_result(&request.member);
                 ctx.respond(to, Response::JoinGroup(joined));
@@ -200,7 +200,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Updates a member that rejoins. An earlier join of it that is still parked fails with REBALANCE_IN_PROGRESS.
+    /// Updates a member that rejoins. If its previous JoinGroup is still parked, that request fails with
+    /// REBALANCE_IN_PROGRESS.
     pub(super) fn update(&mut self, ctx: &mut GroupContext<'_>, to: Option<Token>, request: &JoinGroup) {
         let Some(mut member) = self.members.get(request.member.as_str()).cloned() else { return };
         self.count_protocols(&member, false);

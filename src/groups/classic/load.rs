@@ -9,7 +9,7 @@ use crate::{Decision, GroupId, Groups};
 
 impl Groups {
     /// Restores a group from its record, if it has members. A group larger than `group.max.size` rebalances, so that
-    /// its members can commit offsets before the last of them are rejected.
+    /// its members can commit offsets before the excess members are rejected.
     pub(crate) fn load_classic_group(
         &mut self,
         now: Timestamp,

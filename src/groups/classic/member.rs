@@ -36,7 +36,7 @@ impl Member {
             client_id: record.client_id.clone(),
             client_host: record.client_host.clone(),
             rebalance_timeout_ms: match record.rebalance_timeout {
-                -1 => record.session_timeout, // Kafka before 0.10.1 wrote none.
+                -1 => record.session_timeout, // Records before Kafka 0.10.1 have no rebalance timeout.
                 timeout => timeout,
             },
             session_timeout_ms: record.session_timeout,
@@ -72,7 +72,7 @@ impl Member {
     }
 
     /// Returns true if the member's session must not expire now: a member with a parked request cannot send heartbeats.
-    /// Only new members may expire nevertheless.
+    /// New members are the exception: they can expire while parked.
     pub(super) fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.join.is_some() || self.sync.is_some())
     }

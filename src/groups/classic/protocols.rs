@@ -68,8 +68,8 @@ impl ClassicGroup {
         Some(topics)
     }
 
-    /// Returns the topics that a member subscribes to; `None` if the group is no `consumer` group, or they cannot be
-    /// decoded.
+    /// Returns the topics that a member subscribes to; `None` if the protocol type is not `consumer` or the
+    /// subscription cannot be decoded.
     pub(super) fn topics_in(&self, protocols: &[Protocol]) -> Option<BTreeSet<TopicName>> {
         let preferred = protocols.first().filter(|_| self.is_consumer_type())?;
         if preferred.metadata.len() > MAX_DECODED_BYTES {

@@ -1,4 +1,4 @@
-//! Rebalances of classic groups: members join until all have or the rebalance timeout has passed.
+//! Rebalances of classic groups. The join phase ends when all members have joined or the rebalance timeout expires.
 
 use model::{ErrorCode, Timestamp};
 
@@ -38,8 +38,8 @@ impl Groups {
     }
 }
 
-/// Time until a rebalance that no member has joined is looked at again, in milliseconds. Members may have a rebalance
-/// timeout of 0.
+/// The minimum delay before rechecking a rebalance that no member has joined, in milliseconds. Avoids a busy loop when
+/// the rebalance timeout is 0.
 const MIN_REJOIN_WAIT_MS: i32 = 1_000;
 
 impl ClassicGroup {
@@ -109,7 +109,7 @@ impl ClassicGroup {
             let record = self.record(|_| bytes::Bytes::new());
             ctx.out.records.push(record);
         } else if !self.elect_leader() {
-            // No member has joined: only static members are left, until their sessions expire.
+            // Only static members that have not rejoined are left. Wait until they rejoin or their sessions expire.
             ctx.set_timer(&self.id, Timer::Join, self.rebalance_timeout_ms().max(MIN_REJOIN_WAIT_MS));
         } else {
             self.generation = self.generation.wrapping_add(1);
@@ -127,7 +127,7 @@ impl ClassicGroup {
         self.transition_to(state, ctx.out.wall);
     }
 
-    /// Replaces a group leader that has not rejoined by a member that has. Returns false if there is none.
+    /// If the group leader has not rejoined, elects a member that has. Returns false if no member has rejoined.
     fn elect_leader(&mut self) -> bool {
         let joined = |id: &str| self.members.get(id).is_some_and(|member| member.is_awaiting_join());
         if self.leader.as_deref().is_some_and(joined) {

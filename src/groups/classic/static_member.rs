@@ -51,13 +51,14 @@ impl ClassicGroup {
                 if request.supports_skipping_assignment {
                     joined.skip_assignment = self.is_leader(&new);
                 } else {
-                    // A client without `skip_assignment` must not believe that it leads: it receives the old leader id.
+                    // The client does not support `skip_assignment`. Send it the old leader id, so that it does not act
+                    // as the leader and compute an assignment.
                     joined = JoinGroupResult { leader, members: vec![], ..joined };
                 }
                 ctx.respond(to, Response::JoinGroup(joined));
             }
-            // The group leader may already be assigning partitions to the old member id, and the new one would get
-            // none.
+            // Rebalance: the selected protocol changes, or the group leader may already be assigning partitions to the
+            // old member id, which would leave the new id without any.
             GroupState::Stable | GroupState::CompletingRebalance => self.prepare_rebalance(ctx),
             GroupState::PreparingRebalance | GroupState::Empty => self.complete_if_all_joined(ctx),
         }

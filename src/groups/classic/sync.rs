@@ -121,7 +121,7 @@ impl ClassicGroup {
         self.respond_to_syncs(ctx, error);
     }
 
-    /// Responds to all parked SyncGroup requests, and renews the sessions, which did not run while they were parked.
+    /// Responds to all parked SyncGroup requests and restarts those members' session timeouts.
     fn respond_to_syncs(&mut self, ctx: &mut GroupContext<'_>, error: ErrorCode) {
         let mut waiting = Vec::new();
         for member in self.members.values_mut() {

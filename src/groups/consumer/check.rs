@@ -7,8 +7,8 @@ use super::member::{LEAVE, STATIC_LEAVE};
 use crate::ConsumerGroupHeartbeat;
 
 impl ConsumerGroupHeartbeat {
-    /// Validates the request, given the names of the supported assignors. The caller does so before it looks up the
-    /// group's coordinator.
+    /// Validates the request, given the names of the supported assignors. Call this before looking up the group's
+    /// coordinator.
     ///
     /// # Errors
     /// INVALID_REQUEST, UNSUPPORTED_ASSIGNOR.

@@ -8,7 +8,7 @@ use super::partitions::Partitions;
 use crate::ClusterView;
 use crate::protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition};
 
-/// The newest version of both messages. Later ones are decoded as this one.
+/// The newest known version of subscriptions and assignments. Higher versions are decoded with this version's layout.
 const NEWEST: i16 = 3;
 
 /// The subscription of a classic member.
@@ -23,13 +23,13 @@ pub(crate) struct Subscription {
 /// The reason why an assignment cannot be converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnreadableAssignment {
-    /// The bytes are no assignment.
+    /// The bytes are not a valid assignment.
     Malformed,
     /// A custom assignor has added user data, which would be lost.
     HasUserData,
 }
 
-/// Decodes a subscription; `None` if the bytes are none.
+/// Decodes a subscription; `None` if it is malformed.
 pub(crate) fn subscription(bytes: &Bytes, cluster: &ClusterView) -> Option<Subscription> {
     let mut bytes = bytes.clone();
     let version = version(&mut bytes)?;

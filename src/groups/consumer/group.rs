@@ -18,7 +18,7 @@ pub struct ConsumerGroup {
     pub epoch: i32,
     /// The hash of the subscribed topics at that epoch (KIP-1101).
     pub metadata_hash: i64,
-    /// True if there is a record of partition metadata, which Kafka before 4.1 wrote. It is to be deleted.
+    /// True if the group still has a partition metadata record, written by Kafka before 4.1, that needs a tombstone.
     pub has_partition_metadata: bool,
     /// The epoch of the target assignment; -1 if the target was deleted.
     pub assignment_epoch: i32,
@@ -83,8 +83,8 @@ impl GroupState {
     }
 }
 
-/// A new group. Its epochs are 1, so that a first member that has to wait for its assignment gets an epoch other than
-/// 0, which would mean to rejoin.
+/// A new group. Its epochs start at 1, so that a first member that is still waiting for its assignment is never given
+/// epoch 0, which means "rejoin".
 impl Default for ConsumerGroup {
     fn default() -> Self {
         Self {

@@ -140,7 +140,7 @@ fn static_member(draft: &mut Draft, request: &ConsumerGroupHeartbeat, instance: 
         let member = draft.group.member(&request.member).map(|member| Member::clone(member));
         return Ok(member.unwrap_or_else(|| Member::new(request.member.as_str().into())));
     };
-    // The response to its join was lost, or it was fenced: it rejoins with the same member id (KAFKA-20985).
+    // The member rejoins with the same member id, after a lost join response or after being fenced (KAFKA-20985).
     if old.classic.is_none() && old.epoch != STATIC_LEAVE && *old.id == *request.member {
         return Ok(Member::clone(&old));
     }
@@ -165,7 +165,7 @@ pub(crate) fn replace_static_member(draft: &mut Draft, old: &Member, id: &str) -
     new
 }
 
-/// Updates the member from its request. Fields that the request leaves out stay.
+/// Updates the member from its request. Fields that the request omits are unchanged.
 fn update_member(member: &mut Member, request: &ConsumerGroupHeartbeat) {
     if let Some(instance) = &request.instance {
         member.instance = Some(instance.as_str().into());

@@ -64,7 +64,8 @@ impl Groups {
         {
             return self.downgrade(now, draft, classic_group, true, out);
         }
-        // Includes expressions that were never resolved (`maybeDeleteResolvedRegularExpressions`).
+        // Delete the regular expressions that lose their last subscriber, even if they were never resolved
+        // (`maybeDeleteResolvedRegularExpressions`).
         let subscribed: BTreeSet<_> = members.iter().filter_map(|it| draft.group.member(it)?.regex.clone()).collect();
         for member in members {
             draft.delete_member(member);
@@ -79,7 +80,7 @@ impl Groups {
         self.write_draft(now, draft, out);
     }
 
-    /// Fences a member whose session timeout, join timeout or sync timeout has passed, which `reason` says.
+    /// Fences a member whose session, join or sync timeout has expired. `reason` names the timeout.
     pub(crate) fn on_member_deadline(
         &mut self,
         state: &State,
@@ -98,7 +99,7 @@ impl Groups {
     }
 
     /// Fences a member that has not revoked its partitions in time. A static member that left temporarily is exempt:
-    /// its session timeout runs.
+    /// only its session timeout applies.
     pub(crate) fn on_revocation_deadline(
         &mut self,
         state: &State,

@@ -132,7 +132,7 @@ impl Groups {
         self.classic_record_fits(now, &classic_group, out).then_some(classic_group)
     }
 
-    /// Converts a consumer group to a classic group: deletes its records and writes that of the classic group.
+    /// Converts a consumer group to a classic group: deletes its records and writes the classic group's record.
     pub(crate) fn downgrade(
         &mut self,
         now: Timestamp,

@@ -1,7 +1,7 @@
 //! Subscriptions by regular expression (KIP-848), in the syntax of RE2/J.
 //!
-//! RE2/J and the engine here both match in linear time, so a client's expression can only cost memory, which is
-//! limited. An expression must match the whole topic name.
+//! Like RE2/J, the regex engine matches in linear time, so the only risk from a client's expression is memory use,
+//! which is capped. An expression must match the whole topic name.
 
 mod syntax;
 
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use model::TopicName;
 use regex::{Regex, RegexBuilder};
 
-/// The maximum size of a compiled expression, in bytes. Topic names need little: it allows thousands of alternatives.
+/// The maximum size of a compiled expression, in bytes: enough for thousands of alternative topic names.
 const SIZE_LIMIT: usize = 1 << 20;
 
 /// Returns RE2/J's error message if `pattern` is invalid.

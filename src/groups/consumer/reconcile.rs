@@ -29,7 +29,7 @@ pub struct ReconcileInput<'a> {
     pub subscribes_to: &'a dyn Fn(TopicId) -> bool,
     /// Returns true if a member owns this partition.
     pub is_owned: &'a dyn Fn(TopicId, PartitionIndex) -> bool,
-    /// The partitions that the member reports to own, if its request contains them.
+    /// The partitions that the member reports as owned, if its request contains them.
     pub owned: Option<&'a Partitions>,
 }
 
@@ -54,7 +54,7 @@ pub fn reconcile(member: &Member, input: &ReconcileInput<'_>) -> Result<Member, 
     }
 }
 
-/// Returns true if the member still owns any of `assigned`. It does if its request does not contain owned partitions.
+/// Returns true if the member still owns any of `assigned`. Assumes that it does if the request omits owned partitions.
 fn owns_any(owned: Option<&Partitions>, assigned: &AssignedPartitions) -> bool {
     owned.is_none_or(|owned| {
         let both = |(topic, partitions): (_, &std::collections::BTreeSet<_>)| {

@@ -1,5 +1,5 @@
-//! Resolution of regular expressions to topics. It may take long and runs outside of the coordinator; the result
-//! returns as an event (`GroupMetadataManager.refreshRegularExpressions`).
+//! Resolution of regular expressions to topics. Matching can be slow, so it runs outside the coordinator, and the
+//! result comes back as an event (`GroupMetadataManager.refreshRegularExpressions`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub struct RegexRefresh {
     group: GroupId,
     regexes: Vec<Arc<str>>,
     cluster: Arc<ClusterView>,
-    /// Those of the client whose heartbeat requested the refresh, as in Apache Kafka.
+    /// The topics visible to the client whose heartbeat triggered the refresh, as in Apache Kafka.
     visible_topics: VisibleTopics,
 }
 

@@ -1,4 +1,4 @@
-//! Start and end of a decision about a consumer group, and the timeouts of its members.
+//! Opens and writes drafts of a consumer group, and manages the timeouts of its members.
 
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ impl Groups {
                 self.timers.cancel(&draft.id, timer);
             }
         } else if next.epoch != member.epoch {
-            // A timer from the load of the group is for the epoch of that time.
+            // Cancel any revocation timer that was set when the group was loaded: it applied to the old epoch.
             self.timers.cancel(&draft.id, Timer::Revocation(next.id.clone()));
         }
         Ok(next)
@@ -108,7 +108,7 @@ impl Groups {
         config.unwrap_or(self.settings.consumer.session_timeout_ms)
     }
 
-    /// Starts the timers of members that have none. After a load, these are all members.
+    /// Starts the member timers that are not running yet: all of them, after a load.
     pub(crate) fn load_consumer_group(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup) {
         let session = now.plus_ms(self.session_timeout_ms(id).into());
         for member in group.members() {

@@ -17,7 +17,7 @@ const REFRESH_AT_MOST_EVERY_MS: i64 = 10_000;
 /// The effect of a heartbeat on the regular expressions of the group (`UpdateRegularExpressionStatus`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RegexChange {
-    /// True if the member subscribes to another expression.
+    /// True if the member's regular expression has changed.
     pub changed: bool,
     /// True if the topics of the new expression are known, so that a new target assignment can be computed at once.
     pub resolved: bool,
@@ -67,7 +67,7 @@ impl Groups {
         }
         let subscribed = draft.group.regex_subscribers();
         let Some((_, last)) = before.resolved_regexes().next() else { return !subscribed.is_empty() };
-        // A time in the future comes from another clock and is ignored.
+        // A last refresh in the future means clock skew, and must not delay this refresh.
         let passed = wall.ms_since(last.at);
         if (0..=REFRESH_AT_MOST_EVERY_MS).contains(&passed) {
             return false;
@@ -89,7 +89,7 @@ impl Groups {
     ) {
         let is_new = before.member(&new.id).is_none();
         if !is_new && old.topics == new.topics && old.regex == new.regex {
-            return; // As in nearly every heartbeat.
+            return; // Nothing changed: the common case.
         }
         let reason = match &new.instance {
             Some(instance) if is_new && before.static_member(instance).is_some() => STATIC_MEMBER_RETURNED,

@@ -13,12 +13,11 @@ use crate::history::NO_MEMBER;
 use crate::{ClusterView, Groups};
 
 impl Groups {
-    /// Computes the target assignment if there is none for the group epoch, and if the last one is old enough
-    /// (`group.consumer.assignment.interval.ms`, KIP-1263): while many members join, not every one of them triggers a
-    /// new target.
+    /// Computes the target assignment if there is none for the group epoch, at most once per
+    /// `group.consumer.assignment.interval.ms` (KIP-1263), so that a burst of joins does not compute one per member.
     ///
-    /// `wall` is written, and compared with the time that an earlier coordinator wrote by its own clock. A time in the
-    /// future is ignored.
+    /// `wall` is stored as the assignment timestamp. The previous timestamp may come from another coordinator's clock,
+    /// and is ignored if it is in the future.
     pub(crate) fn update_target(&self, wall: Timestamp, draft: &mut Draft) {
         let group = &draft.group;
         let interval = self.group_config(&draft.id).and_then(|it| it.consumer_assignment_interval_ms);
@@ -48,7 +47,7 @@ fn spec(group: &ConsumerGroup, cluster: &ClusterView) -> GroupSpec {
     for topic in group.topics().keys().filter_map(|name| cluster.topic(name)) {
         counts.insert(topic.id, topic.partitions());
     }
-    // Most members have the same subscription, which is then resolved once.
+    // Cache the topic ids per subscription: most members have the same one.
     let mut known = BTreeMap::<(Arc<BTreeSet<TopicName>>, Option<Arc<str>>), Arc<BTreeSet<TopicId>>>::new();
     let mut members = BTreeMap::new();
     for member in group.members() {

@@ -71,13 +71,13 @@ pub fn write_atomically(path: impl AsRef<Path>, bytes: &[u8]) -> io::Result<()> 
 }
 
 /// Writes a file as [`write_atomically`] does, but does not sync the directory: a power cut may undo the rename until
-/// that is done. Where the name exists, the content is complete.
+/// the directory is synced. If the rename survives, the content is complete.
 pub fn write_whole(path: impl AsRef<Path>, bytes: &[u8]) -> io::Result<()> {
     write(path.as_ref(), bytes, true)
 }
 
-/// Writes a file as [`write_atomically`] does, but syncs nothing: the file survives a crash of the process at any time,
-/// and one of the machine only after it was synced.
+/// Writes a file as [`write_atomically`] does, but syncs nothing: the file survives a process crash at any time, but a
+/// machine crash only once it has been synced.
 pub fn replace(path: impl AsRef<Path>, bytes: &[u8]) -> io::Result<()> {
     write(path.as_ref(), bytes, false)
 }
@@ -167,7 +167,7 @@ pub fn exists(path: impl AsRef<Path>) -> bool {
     path.as_ref().exists()
 }
 
-/// The time of the last change and the length of a file, which tell whether it was replaced.
+/// A file's modification time and length, used to detect that it has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileStamp {
     modified: SystemTime,

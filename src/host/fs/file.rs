@@ -1,4 +1,4 @@
-//! An open file, read and written at positions, so that many threads can share one handle.
+//! An open file with positional reads and writes, so that many threads can share one handle.
 
 use std::io::{self, ErrorKind, IoSlice, IoSliceMut};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -60,26 +60,26 @@ impl File {
         }
     }
 
-    /// Fills the buffer from a position; `UnexpectedEof` if the file ends before.
+    /// Fills the buffer from a position; `UnexpectedEof` if the file ends first.
     pub fn read_exact_at(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
         self.0.read_exact_at(buffer, position)
     }
 
-    /// Writes all bytes at a position. After an error an unknown part of them is written.
+    /// Writes all bytes at a position. After an error the write may be partial.
     pub fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         self.0.write_all_at(bytes, position)?;
         record(|| Change::Write(&self.0, position, bytes.to_vec()));
         Ok(())
     }
 
-    /// Writes all slices one after the other at a position, in as few system calls as possible. After an error an
-    /// unknown part of them is written.
+    /// Writes all slices one after the other at a position, in as few system calls as possible. After an error the
+    /// write may be partial.
     pub fn write_vectored_at(&self, slices: &[IoSlice<'_>], mut position: u64) -> io::Result<()> {
         let begin = position;
         for group in slices.chunks(MAX_SLICES) {
             let mut copy: Vec<IoSlice<'_>> = group.to_vec();
             let mut rest = copy.as_mut_slice();
-            // With empty slices first, a call that writes 0 bytes would look like a full disk.
+            // Skip leading empty slices: a write of 0 bytes would look like a full disk.
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {
                 match rustix::io::pwritev(&self.0, rest, position) {
@@ -124,12 +124,12 @@ impl File {
         self.0.metadata().map(|m| m.len())
     }
 
-    /// Returns when the content last changed, by the wall clock at that time.
+    /// Returns the modification time (mtime).
     pub fn modified(&self) -> io::Result<Timestamp> {
         self.0.metadata().and_then(|meta| meta.modified()).map(since_epoch)
     }
 
-    /// Sets when the content last changed, for a copy that must look as old as its original.
+    /// Sets the modification time, for a copy that must look as old as its original.
     pub fn set_modified(&self, at: Timestamp) -> io::Result<()> {
         let since = std::time::Duration::from_millis(u64::try_from(at.0).unwrap_or(0));
         self.0.set_modified(std::time::UNIX_EPOCH + since)
@@ -154,8 +154,8 @@ impl File {
     /// Locks the file for this handle until it is closed; returns false if another handle or process holds the lock.
     ///
     /// Takes both kinds of lock: `flock` excludes a second handle of this process, and the POSIX record lock is the one
-    /// that Apache Kafka's `FileLock` takes, so the two never share a directory. The record lock is released when the
-    /// process closes *any* handle of the file, so open a lock file only once.
+    /// that Apache Kafka's `FileLock` takes, so Ottla and Apache Kafka never share a directory. The record lock is
+    /// released when the process closes *any* handle of the file, so open a lock file only once.
     pub fn try_lock_exclusive(&self) -> io::Result<bool> {
         match rustix::fs::flock(&self.0, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}

@@ -31,7 +31,7 @@ static DISKS: Mutex<Vec<Weak<Disk>>> = Mutex::new(Vec::new());
 /// The newly created names that survive a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Names {
-    /// All up to some point in time, as ext4 and xfs journal them.
+    /// All names created up to some point in time, as with the journals of ext4 and xfs.
     Journaled,
     /// As [`Names::Journaled`], but each name that was created since its directory was last synced may also be missing.
     Posix,
@@ -114,8 +114,8 @@ impl Disk {
         locked(&self.state).is_cut()
     }
 
-    /// Writes into the empty directory `to` what a power cut leaves: one now, or at the moment chosen by
-    /// [`Disk::cut_in`]. The seed decides which changes survive that were not synced.
+    /// Writes the state after a power cut into the empty directory `to`. The cut happens now, or at the moment chosen
+    /// by [`Disk::cut_in`]. The seed decides which unsynced changes survive.
     pub fn leave(&self, to: &Path, names: Names, seed: u64) -> io::Result<()> {
         let state = locked(&self.state);
         let mut dice = Dice(seed | 1);
@@ -278,7 +278,7 @@ impl State {
         Some(())
     }
 
-    /// Removes a name, after all names below it.
+    /// Removes a name recursively, children first.
     fn unlink(&mut self, place: (usize, String), node: usize) {
         let below: Vec<_> = self.names.range((node, String::new())..(node + 1, String::new())).collect();
         let below: Vec<_> = below.into_iter().map(|(place, node)| (place.clone(), *node)).collect();

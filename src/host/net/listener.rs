@@ -30,7 +30,8 @@ impl Listener {
         }
         // A restart must not wait for old connections in TIME_WAIT.
         socket.set_reuse_address(true)?;
-        // Accepted sockets inherit the size; setting it on them would be too late for the window scale.
+        // Set the receive buffer on the listener, for accepted sockets to inherit: after accept, the TCP window scale
+        // is already negotiated.
         if let Ok(size @ 1..) = usize::try_from(options.receive_buffer_bytes) {
             socket.set_recv_buffer_size(size)?;
         }
@@ -41,7 +42,7 @@ impl Listener {
     }
 
     /// Waits for the next connection. An error concerns that connection or a lack of file descriptors, not the
-    /// listener: pause and call again.
+    /// listener: back off and retry.
     pub async fn accept(&self) -> io::Result<Stream> {
         let (stream, peer) = self.inner.accept().await?;
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.

@@ -79,11 +79,11 @@ impl ReadHalf {
         self.inner.readable().await
     }
 
-    /// Waits until the peer has closed the connection or its sending half, also while bytes are unread. Completes only
+    /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Completes only
     /// on Linux. Cancel-safe.
     pub async fn closed(&self) {
         #[cfg(target_os = "linux")]
-        // tokio reports the end of the stream for this interest too, but not unread bytes.
+        // With PRIORITY interest, tokio wakes the task at the end of the stream, but not when data arrives.
         let _ = self.inner.ready(Interest::PRIORITY).await;
         #[cfg(not(target_os = "linux"))]
         std::future::pending::<()>().await;
@@ -150,7 +150,7 @@ impl WriteHalf {
     }
 
     /// Sends the end of the stream (`Shutdown::Write`), makes the local reading half see the end (`Shutdown::Read`), or
-    /// both. An already closed connection is no error.
+    /// both. An already closed connection is not an error.
     pub fn shutdown(&self, how: Shutdown) {
         let socket: &TcpStream = self.inner.as_ref();
         let _ = SockRef::from(socket).shutdown(how);

@@ -8,12 +8,12 @@ use tokio::task::JoinError;
 use super::blocking;
 use crate::system;
 
-/// The threads' nice value. Where other threads want all processors, they still get a quarter of one.
+/// The threads' nice value. Competing with a normal thread, a background thread still gets about 25% of a CPU.
 const NICE: i32 = 5;
-/// Most threads at a time. Further calls wait.
+/// Maximum number of threads. Further calls are queued.
 const MAX_THREADS: usize = 64;
 
-/// Only the pool for blocking calls is used. `None` if it cannot be started.
+/// A runtime that is used only for its blocking pool. `None` if it cannot be started.
 static POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     let mut builder = Builder::new_multi_thread();
     builder.worker_threads(1).max_blocking_threads(MAX_THREADS).thread_name("background");
@@ -21,8 +21,8 @@ static POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     builder.on_thread_start(|| _ = rustix::process::nice(NICE)).build().ok()
 });
 
-/// Runs a call that computes for long, or may block, and awaits its result. The call may start tasks on the caller's
-/// runtime. An error means that the call panicked.
+/// Runs a CPU-heavy or blocking call and awaits its result. The call may start tasks on the caller's runtime. An error
+/// means that the call panicked.
 #[allow(clippy::disallowed_methods, reason = "the call inherits its system")]
 pub async fn background<T, F>(call: F) -> Result<T, JoinError>
 where
@@ -31,7 +31,8 @@ where
 {
     let runtime = Handle::current();
     match &*POOL {
-        // A runtime with one thread may have a simulated clock, which has to know of all calls in progress.
+        // A single-threaded runtime uses its own pool instead: its clock may be simulated, and must not auto-advance
+        // while a call is running.
         Some(pool) if runtime.runtime_flavor() != RuntimeFlavor::CurrentThread => {
             let call = system::inherit_call(call);
             pool.spawn_blocking(move || {

@@ -53,7 +53,7 @@ fn compute<T>(work: impl FnOnce() -> T) -> T {
         work()
     };
     match Handle::current().runtime_flavor() {
-        // No other thread could continue with the tasks.
+        // Run inline: there is no other thread to hand the runtime's tasks to.
         RuntimeFlavor::CurrentThread => work(),
         _ => tokio::task::block_in_place(work),
     }

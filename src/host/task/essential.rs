@@ -1,4 +1,4 @@
-//! Panics in background tasks: one in an essential task stops the node, other tasks are restarted.
+//! Panic handling for background tasks: a panic in an essential task stops the node; other tasks are restarted.
 
 use std::any::Any;
 use std::future::poll_fn;
@@ -43,8 +43,8 @@ impl Failure {
     }
 }
 
-/// The essential tasks of a node, which cannot run without any of them. The first panic among them is the node's
-/// failure: await [`Essential::failed`] where the node runs, and end the process then.
+/// The tasks that a node cannot run without. A panic in any of them is fatal: await [`Essential::failed`] while the
+/// node runs, and exit the process when it returns.
 #[derive(Clone, Debug, Default)]
 pub struct Essential(Arc<Failure>);
 
@@ -73,8 +73,8 @@ impl Essential {
     }
 }
 
-/// Runs the future that `make` returns, and restarts it one second after a panic: for work on a part of the node, such
-/// as one leader or one partition, which must not stop the rest. Returns when a future completes without a panic.
+/// Runs the future that `make` returns, and restarts it one second after a panic. Use it for work whose failure must
+/// not stop the node, such as that for one leader or one partition. Returns when a future completes without a panic.
 pub async fn restart_on_panic<F: Future<Output = ()>>(name: &'static str, make: impl Fn() -> F) {
     while let Err(panic) = catch_future_panic(make()).await {
         tracing::error!(task = name, panic, "a task panicked and is restarted");

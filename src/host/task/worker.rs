@@ -20,7 +20,7 @@ pub struct Worker {
 pub struct StopSignal(watch::Receiver<()>);
 
 impl Worker {
-    /// Starts a task that the node cannot run without: a panic in it is the node's failure.
+    /// Starts a task that the node cannot run without: a panic in it is fatal.
     pub fn essential<F>(tasks: &Essential, name: &'static str, work: impl FnOnce(StopSignal) -> F) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
@@ -28,8 +28,7 @@ impl Worker {
         Self::start(name, |stop| tasks.watch(name, work(stop)))
     }
 
-    /// Starts a task that is restarted one second after a panic: for work on a part of the node, which must not stop
-    /// the rest.
+    /// Starts a task that is restarted one second after a panic, for work whose failure must not stop the node.
     pub fn restarted<F>(name: &'static str, work: impl Fn(StopSignal) -> F + Send + 'static) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
@@ -60,7 +59,7 @@ impl Worker {
         }
     }
 
-    /// Cancels the task wherever it waits, and returns when it has ended.
+    /// Cancels the task at its current await point, and returns when it has ended.
     pub async fn cancel(self) {
         self.task.abort();
         // The error says only that the task was cancelled.
@@ -80,7 +79,7 @@ impl StopSignal {
         while running.changed().await.is_ok() {}
     }
 
-    /// Pauses between two rounds of work. Returns false, and at once, when the worker is to stop.
+    /// Pauses between two rounds of work. Returns false as soon as the stop is signalled.
     pub async fn sleep(&self, time: Duration) -> bool {
         timeout(time, self.wait()).await.is_err()
     }

@@ -17,7 +17,7 @@ pub struct Acls {
 }
 
 impl Acls {
-    /// Returns the ACLs by id, as their records have them.
+    /// Returns the ACL records, ordered by id.
     pub fn records(&self) -> impl Iterator<Item = &AccessControlEntryRecord> {
         self.records.values().map(|record| &**record)
     }

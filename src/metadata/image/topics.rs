@@ -76,7 +76,7 @@ impl Image {
         self.topic_ids.insert_mut(record.name.clone(), record.topic_id);
     }
 
-    /// Removes a topic and its configuration, which has no record of its own for that.
+    /// Removes a topic and its configs. The log has no separate records for deleting the configs.
     pub(super) fn replay_remove_topic(&mut self, record: &RemoveTopicRecord) {
         let Some(name) = self.topics.get(&record.topic_id).map(|topic| topic.name.clone()) else { return };
         self.topics.remove_mut(&record.topic_id);
@@ -137,7 +137,7 @@ impl Partition {
         }
     }
 
-    /// Applies a change. A leader in the record starts a new leader epoch, even if it is the same one.
+    /// Applies a change. A record that sets the leader bumps the leader epoch, even if the leader is unchanged.
     pub fn apply(&mut self, record: &PartitionChangeRecord) {
         let set = |field: &mut Vec<NodeId>, change: &Option<Vec<NodeId>>| {
             if let Some(change) = change {
@@ -183,7 +183,8 @@ impl Partition {
     }
 }
 
-/// Returns the directories of all replicas. Partitions of older clusters have none, which is `MIGRATING_DIR` for each.
+/// Returns the directory of each replica. Records from older clusters list none; every replica then gets
+/// `MIGRATING_DIR`.
 fn directories(listed: &[Uuid], replicas: usize) -> Vec<Uuid> {
     if listed.iter().all(|directory| *directory == Uuid::MIGRATING_DIR) {
         vec![Uuid::MIGRATING_DIR; replicas]

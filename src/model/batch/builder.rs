@@ -20,11 +20,11 @@ pub struct BatchSettings {
     pub level: Option<i32>,
     /// `Some` sets LogAppendTime: the timestamp of all records.
     pub append_time: Option<Timestamp>,
-    /// The producer id, or "none".
+    /// The producer id, or -1.
     pub producer_id: ProducerId,
-    /// The producer epoch, or "none".
+    /// The producer epoch, or -1.
     pub producer_epoch: ProducerEpoch,
-    /// The first record's sequence number, or "none".
+    /// The first record's sequence number, or -1.
     pub base_sequence: Sequence,
     /// True if it belongs to a transaction.
     pub is_transactional: bool,
@@ -33,8 +33,8 @@ pub struct BatchSettings {
     /// The time until which tombstones and transaction markers are kept (KIP-534). Stored as the base timestamp, which
     /// the records' timestamps are then relative to. Only compaction sets it.
     pub delete_horizon: Option<Timestamp>,
-    /// The last offset delta in the header, if it is not that of the last record: compaction keeps the offsets and
-    /// sequence numbers of a batch.
+    /// Overrides the last offset delta in the header. Compaction uses it to preserve a batch's offset and sequence
+    /// range when the last record is removed.
     pub last_offset_delta: Option<i32>,
 }
 
@@ -67,9 +67,10 @@ const BUFFERED_BYTES: usize = 16 * 1024;
 /// compressed as they are appended, so it holds little more than the size of the batch.
 pub struct BatchBuilder {
     settings: BatchSettings,
-    /// Records that are not compressed yet; without compression all records, after room for the header.
+    /// Records waiting to be compressed. Without compression: space for the header, followed by all records.
     records: Vec<u8>,
-    /// The compressed records, after room for the header; `None` without compression. `build` returns its error.
+    /// Writes the compressed records after space for the header; `None` without compression. An error is kept here
+    /// until `build` returns it.
     encoder: Option<Result<Encoder, BatchError>>,
     uncompressed_len: usize,
     count: i32,

@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use super::{BatchError, Compression, gzip, lz4, xerial};
 
 /// Compresses `bytes`. `level` is specific to the codec (`compression.gzip.level`, ...); `None` is its default. Snappy
-/// has no levels. lz4 accepts them but always compresses at the fast one, which every reader understands.
+/// has no levels. lz4 accepts a level but always uses fast mode, which every reader understands.
 ///
 /// # Errors
 /// [`BatchError::Compress`] when the codec rejects the level or fails.
@@ -86,7 +86,7 @@ impl Encoder {
     }
 }
 
-/// Decompresses `bytes`, at most to `limit` bytes. Announced sizes reserve no memory.
+/// Decompresses `bytes`, at most to `limit` bytes. Sizes declared in the input are not trusted for allocation.
 ///
 /// # Errors
 /// [`BatchError::TooLarge`] beyond the limit, [`BatchError::Decompress`] for damaged bytes.
@@ -100,8 +100,8 @@ pub fn decompress(codec: Compression, bytes: &[u8], limit: usize) -> Result<Vec<
     Ok(out)
 }
 
-/// Returns a reader of the decompressed `bytes`. Its memory is at most the codec's window, whatever sizes the bytes
-/// announce.
+/// Returns a reader of the decompressed `bytes`. Memory use is bounded by the codec's window, whatever sizes the input
+/// declares.
 pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn Read + 'a>, BatchError> {
     Ok(match codec {
         Compression::None => Box::new(bytes),
@@ -112,7 +112,7 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
             let failed = |_| BatchError::Decompress(codec);
             let mut decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(failed)?;
             if !has_wide_window(bytes) {
-                // The limit applies to the frames after the first one, too.
+                // Only the first frame was inspected: have the decoder enforce the window limit on later frames.
                 decoder.window_log_max(WINDOW_LOG).map_err(failed)?;
             }
             Box::new(decoder)
@@ -123,7 +123,8 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
 /// log2 of the largest zstd window that every decoder must support, 8 MiB (RFC 8878); levels 20 and above use up to 128
 /// MiB.
 const WINDOW_LOG: u32 = 23;
-/// Maximum decompressed size of a streamed frame with a wider window: the window fills while it is decompressed.
+/// Maximum decompressed size of a streamed frame with a window above 8 MiB. This bounds memory use, since the window
+/// only fills as output is produced.
 const MAX_WIDE_WINDOW_CONTENT: usize = 32 << 20;
 
 /// Returns the maximum decompressed size for streaming: `limit`, or less if the codec would need a large window.

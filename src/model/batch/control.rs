@@ -91,7 +91,7 @@ pub struct EndTransactionMarker {
 impl EndTransactionMarker {
     /// Returns the marker in a control batch, which is its first record; `None` for an empty batch and for other types.
     pub fn of(batch: &Batch<'_>) -> Result<Option<Self>, BatchError> {
-        // A marker has 20 bytes; no control batch needs more than this.
+        // Decompression limit, far above the size of any control batch (a marker has about 20 bytes).
         const LIMIT: usize = 1 << 20;
         if batch.count() == 0 {
             return Ok(None);

@@ -41,7 +41,7 @@ pub enum BatchError {
     /// The bytes end before the batch does.
     #[error("the bytes end before the batch does")]
     Truncated,
-    /// The length field cannot be that of a batch.
+    /// The length field is invalid.
     #[error("a batch cannot have the length {0}")]
     Length(i32),
     /// A record format older than Kafka 0.11, or one that does not exist.
@@ -216,22 +216,22 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns the producer id, or "none".
+    /// Returns the producer id, or -1 if the batch has none.
     pub fn producer_id(&self) -> ProducerId {
         ProducerId(i64::from_be_bytes(self.array(43)))
     }
 
-    /// Returns the producer epoch, or "none".
+    /// Returns the producer epoch, or -1 if the batch has none.
     pub fn producer_epoch(&self) -> ProducerEpoch {
         ProducerEpoch(i16::from_be_bytes(self.array(51)))
     }
 
-    /// Returns the first record's sequence number, or "none".
+    /// Returns the first record's sequence number, or -1 if the batch has none.
     pub fn base_sequence(&self) -> Sequence {
         Sequence(i32::from_be_bytes(self.array(53)))
     }
 
-    /// Returns the last record's sequence number, or "none".
+    /// Returns the last record's sequence number, or -1 if the batch has none.
     pub fn last_sequence(&self) -> Sequence {
         match self.base_sequence() {
             Sequence::NONE => Sequence::NONE,
@@ -239,7 +239,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns the number of records in the header.
+    /// Returns the record count from the header.
     pub fn count(&self) -> i32 {
         i32::from_be_bytes(self.array(57))
     }

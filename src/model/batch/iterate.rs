@@ -21,8 +21,8 @@ pub struct PartialRecord {
     pub value_len: Option<usize>,
 }
 
-/// Calls `visit` for every record of `batch`, in order, and checks that their number matches the header and that they
-/// fill their bytes exactly.
+/// Calls `visit` for every record of `batch`, in order, and checks that the record count matches the header and that no
+/// bytes are left over.
 ///
 /// Compressed records are decompressed as a stream, in constant memory except for the codec's window. A zstd frame with
 /// a window beyond 8 MiB may expand to at most 32 MiB.
@@ -41,8 +41,8 @@ pub fn for_each_partial_record(
     }
 }
 
-/// Calls `visit` for every record of `batch`, in order, with key, value and headers. Holds one compressed record at a
-/// time. Ends at the first error, of `visit` too.
+/// Calls `visit` for every record of `batch`, in order, with key, value and headers. Decompresses one record at a time.
+/// Stops at the first error, including an error from `visit`.
 ///
 /// # Errors
 /// As [`for_each_partial_record`].

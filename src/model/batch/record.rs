@@ -92,7 +92,7 @@ impl<'a> Record<'a> {
     }
 }
 
-/// Returns the number of headers, if `left` bytes can hold as many.
+/// Validates the declared header count against the `left` remaining bytes, and returns it.
 pub(super) fn header_count(announced: i32, left: usize) -> Result<usize, BatchError> {
     match usize::try_from(announced) {
         Ok(count) if count <= left => Ok(count),
@@ -100,7 +100,7 @@ pub(super) fn header_count(announced: i32, left: usize) -> Result<usize, BatchEr
     }
 }
 
-/// The uncompressed records of a batch as bytes, with their number from the header.
+/// The uncompressed records of a batch as bytes, with the record count from the header.
 #[derive(Clone, Debug)]
 pub struct Payload<'a> {
     count: i32,

@@ -96,7 +96,7 @@ impl<'a> Stream<'a> {
         Ok((value >> 1) as i64 ^ -((value & 1) as i64))
     }
 
-    /// Appends the next `length` bytes to `out`, which grows only by bytes that really exist.
+    /// Appends the next `length` bytes to `out`. Grows `out` as bytes arrive, since `length` is untrusted.
     pub(super) fn read(&mut self, length: usize, out: &mut Vec<u8>) -> Result<(), BatchError> {
         let mut left = length;
         while left > 0 {

@@ -100,7 +100,7 @@ impl Read for Reader<'_> {
         while self.at == self.block.len() {
             let Some(compressed) = self.next_block()? else { return Ok(0) };
             let length = snap::raw::decompress_len(compressed)?;
-            // The announced length is limited to what the block can expand to.
+            // Reject a declared length that the block cannot possibly expand to.
             if length / EXPANSION > compressed.len() {
                 return Err(io::ErrorKind::InvalidData.into());
             }

@@ -54,7 +54,7 @@ impl MetadataStateMachine {
     /// Returns the log end offset and epoch, with uncommitted records.
     pub(crate) fn log_end(&self) -> OffsetAndEpoch {
         let end = self.log.end();
-        // After a snapshot the log itself does not know the epoch.
+        // A log that is empty after a snapshot has no last epoch, so use the applied position.
         if end <= self.mark.position.end {
             self.mark.position
         } else {
@@ -74,7 +74,7 @@ impl MetadataStateMachine {
         while self.mark.position.end < upto {
             let next = self.mark.position.end;
             let bytes = self.log.chunk(next, upto)?;
-            // `upto` may lie within a batch; the batch waits.
+            // If `upto` falls inside a batch, that batch is applied by a later call.
             let Some(last) = Batches::new(&bytes).last() else { break };
             let last = last.map_err(|e| Damaged::Batch(next, e))?;
             self.replay(&bytes)?;
@@ -91,7 +91,7 @@ impl MetadataStateMachine {
         let truncation_point = match found {
             LeaderEpoch(..=0) => end.min(log_end),
             found if found == epoch => end.min(own_end),
-            // The leader's epoch has no records here: truncate everything since.
+            // The local log has no records of that epoch: truncate to the end of the closest earlier epoch.
             _ => own_end,
         };
         if truncation_point <= self.mark.position.end || truncation_point >= log_end {

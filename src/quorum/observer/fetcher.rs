@@ -40,8 +40,8 @@ struct Incoming {
     download: SnapshotDownload,
     /// The snapshot's size in bytes, once known.
     size: Option<u64>,
-    /// True if the next request fetches a chunk. After a failure it is false: a fetch shows first whether the snapshot
-    /// is still needed.
+    /// True if the next request fetches a chunk. Reset after a failure, so that a regular fetch first checks whether
+    /// the snapshot is still needed.
     wanted: bool,
 }
 
@@ -98,7 +98,7 @@ impl Fetcher {
             };
             match applied {
                 Ok(()) if self.incoming.is_none() => self.recovered(),
-                // With a snapshot in progress, a response is no success yet.
+                // Do not reset the backoff until the snapshot download is complete.
                 Ok(()) => {}
                 Err(ApplyError::BadResponse(reason)) => self.back_off(&reason),
                 Err(ApplyError::Fatal(reason)) => return Err(reason),
@@ -224,7 +224,7 @@ async fn send(
     limits: (usize, usize),
 ) -> io::Result<Response> {
     if let Some(wait) = wait {
-        // At least half of the backoff, so that brokers that lost the same controller do not all return at once.
+        // Add jitter (50 to 100% of the backoff), so that brokers that lost the same controller do not retry together.
         let wait = wait / 2 + random::below(wait / 2 + 1);
         task::sleep_until(clock::monotonic().plus_ms(wait)).await;
     }

@@ -29,8 +29,8 @@ pub(super) fn open(
     Ok((state_machine, QuorumState::read(&dir)?))
 }
 
-/// Returns true if the log continues a snapshot. A log that ends before it, or has another epoch at its end, had
-/// uncommitted records when the snapshot was received.
+/// Returns true if the log continues the snapshot. A log that ends before the snapshot, or has a different epoch at the
+/// snapshot's end offset, is left over from before the snapshot was received.
 fn continues_snapshot(log: &MetadataLog, id: SnapshotId) -> bool {
     let last = id.end.plus(-1);
     log.end() >= id.end && (last < log.start() || log.reader().epoch_at(last).is_none_or(|epoch| epoch == id.epoch))

@@ -23,7 +23,7 @@ pub(crate) struct ElectionTimer {
     journal: Arc<Journal>,
     /// Time to start an election that the resigning leader asked for.
     stand_at: Mutex<Option<Instant>>,
-    /// The voter that got the latest pre-vote, and the time until which this voter lets it go first.
+    /// The deadline until which this voter defers to the candidate that it last granted a pre-vote, and that candidate.
     yields_to: Mutex<Option<(Instant, NodeId)>>,
     wake: Notify,
 }
@@ -36,7 +36,7 @@ impl ElectionTimer {
     /// Starts elections while there is no leader. Runs until it is dropped.
     pub(crate) async fn run(&self, raft: &Raft) {
         let election = &self.peers.election;
-        // The first wait is short: voters with a leader grant no pre-vote.
+        // A short first wait is safe: if there is a leader, the other voters deny the pre-vote.
         let mut next = clock::monotonic().plus_ms(host::random::below(self.peers.spread_ms() / 2 + 1));
         let mut votes_until = clock::monotonic();
         let mut was_late = false;
@@ -48,7 +48,8 @@ impl ElectionTimer {
                 () = self.wake.notified() => false,
             };
             let now = clock::monotonic();
-            // This process was stopped, or the machine is overloaded: heartbeats may wait to be read. Read them first.
+            // A late timer means that the process was paused or overloaded, so heartbeats may be waiting unread.
+            // Postpone the election once, to read them.
             was_late = is_time && !was_late && now.ms_since(next) > election.heartbeat_ms();
             if was_late {
                 next = now.plus_ms(election.heartbeat_ms() * 2);
@@ -72,7 +73,8 @@ impl ElectionTimer {
             } else if let (Some(until), None) = (yields_to, stand_at) {
                 next = until.plus_ms(self.backoff_ms(leader));
             } else if let (false, None) = (is_time, stand_at) {
-                // The other voters notice the leader's end at the same moment, and votes may be under way.
+                // Back off first: the other voters notice the leader's death at the same moment, and votes may be in
+                // flight.
                 next = next.min(now.plus_ms(self.backoff_ms(leader)).max(votes_until));
             } else {
                 let stands = stand_at.is_some() || self.pre_vote(raft).await && !self.must_yield();
@@ -106,8 +108,8 @@ impl ElectionTimer {
         }
     }
 
-    /// Returns the time to wait before an election. The voters take turns in their order, starting after the last
-    /// leader, so that no two of three split the votes. The random part is for voters that know different leaders.
+    /// Returns the backoff before an election. Voters are staggered in order, starting after the last leader, to avoid
+    /// split votes. Jitter separates voters that disagree on who the last leader was.
     fn backoff_ms(&self, leader: Option<NodeId>) -> u64 {
         let voters = &self.peers.voters;
         let spread = self.peers.spread_ms();
@@ -131,7 +133,7 @@ impl ElectionTimer {
         let leads = serve::is_leader(raft) && self.peers.majority_within(now, self.peers.leader_timeout_ms());
         let grants = !has_leader && !leads && term >= known && last >= self.journal.last();
         if grants {
-            // Two candidates in one term would split the votes. Wait only briefly: the other may fail.
+            // Defer to this candidate to avoid a split vote, but only briefly, since it may fail.
             *self.yields_to.lock() = Some((now.plus_ms(self.peers.spread_ms() / 2), other));
         }
         grants
@@ -144,8 +146,8 @@ impl ElectionTimer {
         self.yields_to.lock().is_some_and(|(until, other)| until > now && other < self.peers.me)
     }
 
-    /// Processes the request of a resigning leader to replace it. The other voters grant no vote until the leader lease
-    /// ends.
+    /// Handles a resigning leader's request that this voter succeed it. The election starts when the leader lease
+    /// expires, since the other voters grant no vote before then.
     pub(crate) fn on_end_quorum_epoch(&self, raft: &Raft, from: NodeId, term: u64) {
         let known = raft.server_metrics().borrow().clone();
         if known.current_leader == Some(raft_id(from)) && known.vote.leader_id.term == term {

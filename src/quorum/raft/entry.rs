@@ -140,7 +140,7 @@ fn encode_membership(members: &Membership<u64, openraft::EmptyNode>, out: &mut W
 fn decode_membership(from: &mut Reader<'_>) -> Result<Membership<u64, openraft::EmptyNode>, Malformed> {
     let configs: Vec<BTreeSet<u64>> = from.array(|from| Ok(from.array(Reader::u64)?.into_iter().collect()))?;
     let learners: BTreeSet<u64> = from.array(Reader::u64)?.into_iter().collect();
-    // openraft needs all nodes of a membership; it has none on a node that knows no voters.
+    // openraft needs the full node set, voters and learners. It is empty if no voters are known.
     let nodes: BTreeSet<u64> = configs.iter().flatten().copied().chain(learners).collect();
     Ok(Membership::new(configs, nodes))
 }

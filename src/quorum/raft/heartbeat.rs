@@ -14,7 +14,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::{Journal, Message, Peers, Raft, raft_id};
 
-/// Maximum number of heartbeats per voter without a response.
+/// Maximum number of heartbeats in flight per voter.
 const UNANSWERED: usize = 32;
 
 /// Sends heartbeats while this voter is the leader.
@@ -70,7 +70,7 @@ async fn send(
 ) {
     let (sent_at, last) = (clock::monotonic(), journal.last());
     match peers.request(target, &Message::Append(beat), peers.timeout_ms(target)).await {
-        // openraft must see the higher vote in a response to a message of its own.
+        // Trigger one of openraft's own heartbeats: it steps down only when it sees the higher vote itself.
         Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(_))) => {
             let _ = raft.trigger().heartbeat().await;
         }

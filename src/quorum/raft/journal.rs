@@ -1,5 +1,5 @@
-//! The journal: the entries that voters replicate (Raft's log), kept on disk until the metadata log has their records
-//! for good.
+//! The journal: the entries that voters replicate (Raft's log), kept on disk until their records are durable in the
+//! metadata log.
 
 mod files;
 #[cfg(test)]
@@ -65,7 +65,7 @@ impl Journal {
         Ok(Self { files: Mutex::new(files), only_voter: AtomicBool::new(false), memory: RwLock::new(memory) })
     }
 
-    /// Notes that this is the only voter: entries without records may reach the disk with later ones.
+    /// Notes that this is the only voter, so entries without records can be deferred until the next write.
     pub(crate) fn set_only_voter(&self) {
         self.only_voter.store(true, Ordering::Relaxed);
     }
@@ -87,7 +87,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Appends entries. They are on disk when this returns, except entries without records on an only voter.
+    /// Appends entries. They are on disk when this returns, except that a sole voter defers entries without records.
     pub(crate) fn append(&self, entries: Vec<Entry>) -> io::Result<()> {
         let mut files = self.files.lock();
         let empty = entries.iter().all(|entry| matches!(entry.payload, openraft::EntryPayload::Blank));
@@ -111,8 +111,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Purges entries up to `base`, in memory and, by whole files, on disk. The caller has stored their effect
-    /// elsewhere.
+    /// Purges entries up to `base` from memory, and deletes files that hold only such entries. The caller must already
+    /// have made their records durable.
     pub(crate) fn purge_upto(&self, base: (LogId, OffsetAndEpoch)) -> io::Result<()> {
         let mut memory = self.memory.write();
         if memory.base.0 >= Some(base.0) {
@@ -137,7 +137,7 @@ impl Journal {
         memory.entries.last_key_value().map_or(memory.base.0, |(_, stored)| Some(stored.entry.log_id))
     }
 
-    /// Returns true if the journal has entries of the leader's term; then all entries before them are the leader's,
+    /// Returns true if the journal has entries from the leader's term. If so, all earlier entries match the leader's
     /// too.
     pub(crate) fn has_entries_since(&self, leader: &super::Vote) -> bool {
         self.last().is_some_and(|last| super::term(&last) >= leader.leader_id.term)

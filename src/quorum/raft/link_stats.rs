@@ -10,13 +10,13 @@ const MIN_RATE: u64 = 32;
 /// Bytes per message: initial, minimum and maximum. On a link of 4 Mbit/s the initial size takes an eighth of a second,
 /// which may delay heartbeats.
 const MESSAGE_BYTES: (usize, usize, usize) = (64 << 10, 8 << 10, 1 << 20);
-/// Target time of a message with its response: messages grow below it, and shrink above.
+/// Target range for a message's round-trip time: messages grow if they are faster, and shrink if they are slower.
 const TARGET_MS: (u64, u64) = (200, 600);
 
 /// Measurements of a link.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LinkStats {
-    /// The longest of the latest round trips of small messages; `None` before the first.
+    /// The decaying maximum of the round-trip times of small messages; `None` before the first response.
     round_trip_ms: Option<u64>,
     message_bytes: usize,
 }

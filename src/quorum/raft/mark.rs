@@ -25,8 +25,8 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    /// Returns true if the log up to here is known to be committed. A log that another program wrote is confirmed by a
-    /// later entry only.
+    /// Returns true if the log up to here is known to be committed. A log that Apache Kafka wrote is confirmed only
+    /// when a later entry is committed.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.id.is_none() || self.id != synthetic_log_id(self.position)
     }
@@ -44,7 +44,7 @@ pub(crate) struct Marks {
 /// The local log, after this voter has accepted a leader's log in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplacedLog {
-    /// Its end. If the log ends elsewhere, another program has written since.
+    /// The end of the local log at that time. If it has changed, Apache Kafka has written to the log since.
     pub(crate) position: OffsetAndEpoch,
     pub(crate) stage: ReplacementStage,
 }
@@ -52,7 +52,7 @@ pub(crate) struct ReplacedLog {
 /// Stage of the replacement. It moves from `Started` to `Pending` to `Confirmed`; then the local log is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReplacementStage {
-    /// The old journal may still exist, and is void.
+    /// The old journal may still exist, and must be discarded.
     Started,
     /// The local log stays until the leader's log is confirmed.
     Pending,

@@ -26,11 +26,11 @@ pub enum MessageError {
     /// The message is for another node.
     #[error("the message is for another node")]
     OtherNode,
-    /// The sender is not a voter, or has another directory than the VotersRecord names.
+    /// The sender is not a voter, or its directory id differs from the one in the VotersRecord.
     #[error("the sender is not a voter")]
     NotAVoter,
-    /// The message's term is higher than any election can have led to. An epoch has 31 bits, and none follows the
-    /// highest.
+    /// The message's term is implausibly high. Accepting it could exhaust the 31-bit epochs, and no election is
+    /// possible after the last one.
     #[error("term {term} is too far ahead of {known}")]
     TermTooHigh {
         /// The term of the message.
@@ -77,7 +77,7 @@ pub(crate) enum Message {
         bytes: Bytes,
         done: bool,
     },
-    /// The latest vote known there, and the bytes received of the snapshot; `u64::MAX` once it is installed.
+    /// The receiver's latest vote, and the snapshot bytes that it has received (`u64::MAX` once installed).
     SnapshotResponse {
         vote: Vote,
         received: u64,
@@ -87,10 +87,10 @@ pub(crate) enum Message {
         term: u64,
     },
     EndQuorumEpochResponse,
-    /// Response to entries that do not continue a log that another program wrote: send the whole log instead.
+    /// The entries do not continue the log that the receiver inherited from Apache Kafka: send the whole log instead.
     DivergingLog,
-    /// A part of a message that is too long for this link: the bytes from `at` on, of `total`. The last part gets the
-    /// message's own response.
+    /// A part of a message that is too long for this link: it starts at byte `at` of `total`. The last part is answered
+    /// with the response to the whole message.
     Part {
         vote: Vote,
         transfer: u64,
@@ -98,7 +98,7 @@ pub(crate) enum Message {
         total: u64,
         bytes: Bytes,
     },
-    /// The latest vote known there, and the bytes received of the message.
+    /// The receiver's latest vote, and the number of message bytes that it has received.
     PartResponse {
         vote: Vote,
         received: u64,

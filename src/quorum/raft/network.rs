@@ -59,7 +59,7 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 impl PeerClient {
-    /// Sends the whole log as it is now, unless a transfer is under way. The transfer ends with the leadership.
+    /// Sends the whole current log, unless a transfer is in progress. Losing the leadership cancels the transfer.
     fn send_whole_log(&mut self, vote: Vote) {
         while self.log_transfer.try_join_next().is_some() {}
         if !self.log_transfer.is_empty() {
@@ -78,7 +78,7 @@ impl PeerClient {
         });
     }
 
-    /// Sends a snapshot chunk by chunk, from where the other voter's responses say.
+    /// Sends a snapshot chunk by chunk, continuing at the position that each response reports.
     async fn send(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Vote, SendError> {
         let (state_machine, job) = (self.network.state_machine.clone(), snapshot.clone());
         let file = host::task::blocking(move || snapshot_file(&state_machine, &job)).await.map_err(io::Error::other);
@@ -119,7 +119,7 @@ impl PeerClient {
     }
 }
 
-/// Failure to send a snapshot, by its side.
+/// Failure to send a snapshot, either local or remote.
 enum SendError {
     Local(io::Error),
     Remote(io::Error),
@@ -166,7 +166,7 @@ impl RaftNetwork<Types> for PeerClient {
     ) -> Result<AppendEntriesResponse<u64>, Rpc<openraft::error::Infallible>> {
         let (vote, sent_at) = (rpc.vote, clock::monotonic());
         let sent = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
-        // The voter has caught up if its response covers the log end of this moment.
+        // The voter counts as caught up if it acknowledges the log end as of the time of sending.
         let last = self.network.journal.last();
         let (peers, target, is_empty) = (&self.network.peers, self.target, rpc.entries.is_empty());
         let message = Message::Append(rpc);

@@ -45,7 +45,7 @@ struct PeerState {
 struct LeaderContact {
     term: u64,
     at: Option<Instant>,
-    /// The longest of the latest pauses between two messages of the leader.
+    /// The decaying maximum of the gaps between the leader's messages.
     pause_ms: u64,
     /// Number of the leader's messages that are being processed.
     in_progress: usize,
@@ -56,7 +56,7 @@ struct LeaderContact {
 pub(crate) struct FollowerState {
     /// Send time of the latest request that it responded to.
     pub(crate) at: Instant,
-    /// The same as wall-clock time, for DescribeQuorum.
+    /// `at` as wall-clock time, for DescribeQuorum.
     pub(crate) fetched: Timestamp,
     /// The last time it had the leader's whole log.
     pub(crate) caught_up: Option<Timestamp>,
@@ -151,12 +151,13 @@ impl Peers {
         self.for_majority(|link| link.timeout_ms(self.election.longest_vote_ms()))
     }
 
-    /// Returns the spread of the voters' election timers: long enough that each voter hears of the candidate before it.
+    /// Returns the spread of the voters' election timers: long enough for a voter to hear from the previous candidate
+    /// before its own timer fires.
     pub(crate) fn spread_ms(&self) -> u64 {
         self.election.spread_ms(self.for_majority(|link| link.round_trip_ms()))
     }
 
-    /// Returns the longest time among the nearest voters that form a majority with this one.
+    /// Returns the time needed to reach a majority: the largest `time` among the fastest voters that complete one.
     fn for_majority(&self, time: impl Fn(LinkStats) -> u64) -> u64 {
         let mut times: Vec<u64> = self.others().map(|node| time(self.link(node))).collect();
         times.sort_unstable();
@@ -190,7 +191,7 @@ impl Peers {
         LeaderMessageGuard(self)
     }
 
-    /// Returns the time without a leader's message after which an election starts: several times its latest pauses.
+    /// Returns how long the leader may be silent before an election starts: a multiple of its recent message gaps.
     pub(crate) fn leader_timeout_ms(&self) -> u64 {
         self.election.leader_timeout_ms(self.state.lock().leader.pause_ms)
     }
@@ -205,7 +206,7 @@ impl Peers {
         self.state.lock().gone.contains(&node)
     }
 
-    /// Returns the time of the last message from a leader; `None` since the start.
+    /// Returns the time of the last message from a leader; `None` if there has been none since startup.
     pub(crate) fn last_leader_message(&self) -> Option<Instant> {
         let contact = &self.state.lock().leader;
         if contact.in_progress > 0 { Some(clock::monotonic()) } else { contact.at }

@@ -11,7 +11,7 @@ use rand_core::RngCore;
 
 use super::instant::Instant;
 
-/// Timeouts below this one belong to messages.
+/// Timeouts shorter than this are assumed to be openraft's message timeouts, and are disabled.
 const MIN_OTHER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longer than the timeout of any message.
 const NEVER: Duration = Duration::from_secs(24 * 60 * 60);

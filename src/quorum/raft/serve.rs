@@ -120,7 +120,7 @@ impl Server {
         }
     }
 
-    /// Rejects terms near the highest possible one: a single forged vote could end all elections.
+    /// Rejects implausibly high terms: one forged vote with the maximum term would make further elections impossible.
     fn check_term(&self, message: &Message) -> Result<(), MessageError> {
         let known = self.raft.server_metrics().borrow().vote.leader_id.term;
         match message.term() {
@@ -139,7 +139,7 @@ impl Server {
             return Err(MessageError::OtherNode);
         }
         let sender: NodeId = envelope.from;
-        // A voter with another directory was wiped or exchanged, and has forgotten its votes (KIP-853).
+        // A different directory id means that the disk was wiped or replaced, and its votes are lost (KIP-853).
         let same = |voter: &Voter| voter.directory_id == envelope.directory || voter.directory_id == DirectoryId::ZERO;
         let is_voter = match self.dynamic_voters.iter().find(|voter| voter.id == sender) {
             Some(voter) => same(voter),
@@ -148,7 +148,7 @@ impl Server {
         if is_voter { Ok(()) } else { Err(MessageError::NotAVoter) }
     }
 
-    /// Returns true if the entries do not continue the local log, which another program wrote and which is unconfirmed.
+    /// Returns true if the local log is an unconfirmed one from Apache Kafka, and the entries do not continue it.
     fn diverges(&self, request: &AppendEntriesRequest<Types>) -> bool {
         let Some(base) = self.journal.base().0 else { return false };
         let is_foreign = |id: LogId| id.index <= base.index && id != base;
@@ -195,13 +195,12 @@ impl Server {
             return Ok(Message::SnapshotResponse { vote: known, received: 0 });
         }
         let mut incoming = self.incoming.lock().await;
-        // With an unconfirmed log on either side, this voter must restart after the leader's log, unless it has done
-        // so.
+        // If either log is unconfirmed, this voter must adopt the leader's log and restart, unless it already has.
         let adopt = !mark.is_confirmed() || self.state_machine.lock().is_unconfirmed();
         if adopt && (mark.id == self.journal.base().0 || self.journal.has_entries_since(&vote)) {
             return Ok(Message::SnapshotResponse { vote, received: u64::MAX });
         }
-        // The last chunk is sent again if its response was late or lost.
+        // Already installed: the leader resends the last chunk if the response was late or lost.
         if !adopt && at > 0 && self.state_machine.lock().mark().id >= mark.id {
             return Ok(Message::SnapshotResponse { vote, received: u64::MAX });
         }

@@ -29,7 +29,7 @@ pub(crate) struct Store {
     votes: Arc<Mutex<Votes>>,
 }
 
-/// The vote: as written to `quorum-state`, and the latest one, which may differ in whether it was won.
+/// The vote in `quorum-state` and the latest vote in memory. They may differ in whether the election has been won.
 struct Votes {
     static_voters: Option<Vec<NodeId>>,
     written: Option<QuorumState>,
@@ -45,7 +45,8 @@ impl Store {
         static_voters: Option<Vec<NodeId>>,
     ) -> io::Result<Self> {
         let written = QuorumState::read(dir)?;
-        // No term of the log may have a second leader, even if `quorum-state` is missing.
+        // Start at no less than the log's last term, even if `quorum-state` is missing, so that no term gets a second
+        // leader.
         let floor = journal.last().map(|id| Vote {
             leader_id: openraft::LeaderId { term: super::term(&id), voted_for: None },
             committed: false,
@@ -62,8 +63,8 @@ impl Store {
         &self.journal
     }
 
-    /// Writes the leader to `quorum-state`, for Apache Kafka and for people. Nothing depends on it: after a restart a
-    /// leader needs new votes.
+    /// Writes the leader to `quorum-state`, for Apache Kafka and for operators. Correctness does not depend on it:
+    /// after a restart a leader must be elected again.
     pub(crate) fn write_leader(&self) -> io::Result<()> {
         let mut votes = self.votes.lock();
         let Some(vote) = votes.latest else { return Ok(()) };
@@ -116,8 +117,8 @@ impl Votes {
     }
 }
 
-/// Returns the vote that binds this voter after a restart. The leader of before may not be the leader any more, so it
-/// counts as voted for.
+/// Returns the vote that binds this voter after a restart. The stored leader may have been replaced, so it is restored
+/// only as the candidate that this voter voted for.
 fn vote_of(state: &QuorumState) -> Vote {
     let term = u64::try_from(state.epoch.0).unwrap_or(0);
     let bound = [state.leader, state.voted].into_iter().find(|node| *node != NodeId::NONE).map(raft_id);
@@ -154,7 +155,7 @@ impl RaftLogStorage<Types> for Store {
             let mut votes = this.votes.lock();
             let bound = votes.written.as_ref().map(|state| vote_of(state).leader_id);
             votes.latest = Some(vote);
-            // A won election changes no vote, so it need not be on disk.
+            // Skip the write if the only change is that the candidate already on disk has won.
             if vote.committed && bound == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
         };
         self.blocking(StorageIOError::write_vote, work).await

@@ -1,5 +1,5 @@
 //! Transfer of entries to another voter. An entry may be too large for a slow link, so a long message is sent in parts.
-//! A lost part is sent again, and a broken connection costs one part.
+//! After a lost part or a broken connection, only that part is sent again.
 
 use std::io;
 
@@ -13,7 +13,7 @@ use super::{Message, Peers, Vote};
 
 /// Attempts without progress before a transfer fails.
 pub(super) const MAX_TRIES: usize = 4;
-/// Maximum size of a message: the maximum of the journal.
+/// Maximum size of a message, equal to the journal's maximum chunk size.
 const MAX_MESSAGE: u64 = 1 << 30;
 
 impl Peers {
@@ -65,7 +65,7 @@ pub(super) struct PartialMessage {
     /// The sender, and its random number for the transfer.
     transfer: Option<(NodeId, u64)>,
     bytes: BytesMut,
-    /// The response to the whole message, because the last part may be sent again.
+    /// The cached response to the whole message, in case the last part is retried.
     response: Option<Bytes>,
 }
 
@@ -75,11 +75,11 @@ pub(super) enum PartOutcome<'a> {
     Received(u64),
     /// The message is complete. The response must be passed to the guard.
     Complete(Bytes, PendingResponse<'a>),
-    /// The message got this response already.
+    /// The part is a retry of a completed message; this is the cached response.
     Repeated(Bytes),
 }
 
-/// Guard of a complete message without a response. Other parts wait for it.
+/// Guard that is held while a complete message is processed. Other parts wait until it is released.
 pub(super) struct PendingResponse<'a>(MutexGuard<'a, PartialMessage>);
 
 impl PendingResponse<'_> {

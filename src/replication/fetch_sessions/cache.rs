@@ -29,7 +29,7 @@ pub(super) struct Cache {
 #[derive(Debug)]
 pub(super) struct Entry {
     session: Arc<Mutex<FetchSession>>,
-    /// True for a follower. A consumer's session does not evict it.
+    /// True for a follower. Follower sessions take priority over consumer sessions in eviction.
     privileged: bool,
     created: Timestamp,
     last_used: Timestamp,
@@ -40,7 +40,8 @@ pub(super) struct Entry {
 /// The eviction order: consumers before followers, smaller sessions before larger ones.
 type Value = (bool, usize, i32);
 
-/// The time after which an unused session is stale, and before which a new one cannot be evicted, in milliseconds.
+/// The idle time after which a session is stale, in milliseconds. A session younger than this cannot be evicted, except
+/// a consumer's session by a follower's.
 pub(super) const EVICTION_MS: i64 = 120_000;
 
 impl Cache {
@@ -102,7 +103,7 @@ impl Cache {
         }
     }
 
-    /// Returns true if so many partitions may be added.
+    /// Returns true if the cache has room for this many more partitions.
     pub(super) fn has_room_for(&self, partitions: usize) -> bool {
         self.partitions.saturating_add(partitions) <= self.max_partitions
     }

@@ -123,7 +123,7 @@ impl FetchSession {
             || status.preferred_replica
             || status.diverging
             || failed;
-        // After an error the next successful response must contain the partition in any case.
+        // After an error, reset the cached high watermark so that the next response includes the partition.
         cached.high_watermark = if failed { Offset::NONE } else { status.high_watermark };
         cached.log_start_offset = status.log_start_offset;
         if status.has_records

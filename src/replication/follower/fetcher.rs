@@ -70,15 +70,15 @@ impl Fetcher {
         step
     }
 
-    /// Stops fetching a partition whose fetch of `epoch` has failed for good. Does nothing if the partition is in
-    /// another epoch by now.
+    /// Stops fetching a partition after a permanent failure in leader epoch `epoch`. Does nothing if the partition is
+    /// in another epoch by now.
     pub fn remove_in_epoch(&mut self, key: TopicIdPartition, epoch: LeaderEpoch) {
         if self.is_in_epoch(key, epoch) {
             self.remove(key);
         }
     }
 
-    /// Stops fetching a partition. Returns true if it was fetched.
+    /// Stops fetching a partition. Returns true if it was being fetched.
     pub fn remove(&mut self, key: TopicIdPartition) -> bool {
         self.clear_delay(key);
         let followed = self.partitions.remove(&key).is_some();
@@ -147,7 +147,7 @@ impl Fetcher {
         }
     }
 
-    /// Returns the end of the first delay.
+    /// Returns the earliest time at which a delayed partition becomes ready.
     pub fn next_ready(&self) -> Option<Timestamp> {
         self.delayed.first().map(|(at, _)| *at)
     }
@@ -160,8 +160,8 @@ impl Fetcher {
         self.session.on_response(status)
     }
 
-    /// Opens a new session with the next request. Needed when the last one got no response: the leader may have seen it
-    /// or not.
+    /// Opens a new session with the next request. Needed when the last request got no response: the leader may or may
+    /// not have received it.
     pub fn restart_session(&mut self) {
         self.session.restart();
     }
@@ -178,8 +178,9 @@ impl Fetcher {
     /// Changes the state of a partition, if it is still in the leader epoch `epoch`, and returns the result of
     /// `change`.
     ///
-    /// Metadata may arrive while a response is processed, and the response of one leader must not change the state for
-    /// the next (`AbstractFetcherThread` compares `currentLeaderEpoch`). `log_start` is the current log start offset.
+    /// Metadata may arrive while a response is processed, and a response from the old leader must not affect the new
+    /// leader epoch (`AbstractFetcherThread` compares `currentLeaderEpoch`). `log_start` is the current log start
+    /// offset.
     pub fn update<T>(
         &mut self,
         key: TopicIdPartition,

@@ -59,8 +59,8 @@ impl FetchSessionHandler {
         Ok(())
     }
 
-    /// Opens a new session with the next request, in place of this one. Needed when the last request epoch that the
-    /// leader has seen is unknown.
+    /// Opens a new session with the next request, in place of this one. Needed when it is unclear which session epoch
+    /// the leader expects.
     pub(super) fn restart(&mut self) {
         self.epoch = INITIAL_EPOCH;
     }

@@ -58,8 +58,8 @@ impl Leader {
         self.min_insync.min(self.followers.len() + 1)
     }
 
-    /// Returns true if a follower outside the ISR has caught up and may join it. To commit without it could leave it
-    /// below the high watermark forever.
+    /// Returns true if a follower outside the ISR has caught up and may join it. The high watermark waits for such a
+    /// follower, which otherwise might never reach it and rejoin.
     fn would_join_isr(&self, id: NodeId, progress: &Progress, now: Timestamp, brokers: &impl BrokerView) -> bool {
         progress.is_caught_up(self.end, now, self.lag_max_ms) && self.is_eligible(id, progress, brokers)
     }

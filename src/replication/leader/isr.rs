@@ -7,8 +7,8 @@
 //!                                  +-----+  any other error: send the same change again
 //! ```
 //!
-//! OPERATION_NOT_ATTEMPTED and INELIGIBLE_REPLICA end a change too. After errors that a newer registration explains,
-//! such as FENCED_LEADER_EPOCH, the change stays pending until that registration arrives.
+//! OPERATION_NOT_ATTEMPTED and INELIGIBLE_REPLICA end a change too. After errors that imply a newer partition
+//! registration, such as FENCED_LEADER_EPOCH, the change stays pending until that registration arrives.
 
 use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, Timestamp};
 
@@ -46,9 +46,8 @@ pub enum IsrChangeResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PendingIsrChange {
     pub(super) isr_change: IsrChange,
-    /// The replica that the change adds. It holds back the high watermark at once: if the controller accepts, it is in
-    /// sync before the leader learns that. A replica that the change removes holds it back until the controller has
-    /// accepted.
+    /// The replica being added. The high watermark waits for it immediately, since the controller may commit the change
+    /// before the leader finds out. It also keeps waiting for a replica being removed, until the controller accepts.
     pub(super) added: Option<NodeId>,
 }
 
@@ -65,7 +64,7 @@ impl Leader {
         brokers: &impl BrokerView,
     ) -> LeaderEffects {
         let Some(pending) = self.pending.as_ref().filter(|pending| pending.isr_change == *sent) else {
-            return LeaderEffects::default(); // A newer registration has replaced it.
+            return LeaderEffects::default(); // Newer metadata has superseded this change.
         };
         let was_expansion = pending.added.is_some();
         match result {
@@ -78,13 +77,13 @@ impl Leader {
                 self.pending = None;
                 self.on_tick(now, brokers)
             }
-            // Nothing was changed, and the partition epoch is the newest.
+            // The controller did not apply the change, and the local partition epoch is still current.
             IsrChangeResult::Failed(ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica) => {
                 self.pending = None;
                 // A rejected shrink is retried at the next tick, not at once.
                 if was_expansion { self.on_tick(now, brokers) } else { self.advance_high_watermark(now, brokers) }
             }
-            // A newer registration is on its way, and decides.
+            // The local state is stale: do not retry, and keep the change pending until newer metadata arrives.
             IsrChangeResult::Failed(
                 ErrorCode::UnknownTopicOrPartition
                 | ErrorCode::UnknownTopicId
@@ -93,7 +92,7 @@ impl Leader {
                 | ErrorCode::InvalidRequest
                 | ErrorCode::NewLeaderElected,
             ) => LeaderEffects::default(),
-            // The controller may have applied the change or not. Only the same request finds out.
+            // The controller may or may not have applied the change: retry the same request.
             IsrChangeResult::Failed(_) => LeaderEffects { isr_change: Some(sent.clone()), ..LeaderEffects::default() },
         }
     }
@@ -137,8 +136,8 @@ impl Leader {
     fn propose(&mut self, isr: Vec<NodeId>, added: Option<NodeId>, brokers: &impl BrokerView) -> IsrChange {
         let epoch_of = |id: NodeId| match id == self.broker_id {
             true => brokers.registered(id),
-            // The epoch of a follower that has not fetched in this leader epoch is unknown. If its broker has died, the
-            // controller has removed it from the ISR and raised the partition epoch.
+            // Send broker epoch -1 for a follower that has not fetched in this leader epoch. This is safe: if the
+            // controller has since removed it from the ISR, the partition epoch is stale and the change is rejected.
             false => self.followers.get(&id).and_then(Progress::broker_epoch),
         };
         let isr = isr.into_iter().map(|id| (id, epoch_of(id).unwrap_or(BrokerEpoch(-1)))).collect();

@@ -44,7 +44,8 @@ impl Default for Progress {
 const LONG_AGO: Timestamp = Timestamp(i64::MIN);
 
 impl Progress {
-    /// Forgets everything, after another broker was leader. Followers in the ISR get the whole lag time to fetch.
+    /// Resets all progress after another broker was leader. Followers in the ISR get a full `replica.lag.time.max.ms`
+    /// to send their first fetch.
     pub(super) fn reset_for_new_leader(&mut self, in_sync: bool, now: Timestamp) {
         *self = Self { caught_up_at: if in_sync { now } else { LONG_AGO }, ..Self::default() };
     }

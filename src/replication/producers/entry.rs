@@ -8,7 +8,7 @@ use super::ProducerError;
 use crate::AppendOrigin;
 use crate::validate::BatchInfo;
 
-/// The most batches that an idempotent producer has in flight, and so the most that can be sent twice.
+/// The maximum number of batches that an idempotent producer has in flight, and may therefore retry.
 const RETAINED_BATCHES: usize = 5;
 
 /// An appended batch (`BatchMetadata`).
@@ -78,7 +78,7 @@ impl ProducerStateEntry {
         if batch.producer_epoch == self.epoch { self.batches.iter().find(same).copied() } else { None }
     }
 
-    /// Checks that `batch` may follow.
+    /// Checks that `batch` is valid as this producer's next batch.
     pub(super) fn check(&self, batch: &BatchInfo, origin: AppendOrigin) -> Result<(), ProducerError> {
         if matches!(origin, AppendOrigin::Replication | AppendOrigin::Raft) {
             return Ok(());

@@ -12,8 +12,8 @@ use crate::validate::BatchInfo;
 /// The maximum number of verifications, since clients may start them for any producer id. The oldest ones are dropped.
 const MAX_VERIFICATIONS: usize = 10_000;
 
-/// The verification of a producer that has no open transaction yet. Batches that are rejected are sent again, so all
-/// its requests until the first append have the same one.
+/// The verification of a producer that has no open transaction yet. All its requests share this state until the first
+/// append, including retries of rejected batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Verification {
     pub(super) guard: VerificationGuard,
@@ -82,8 +82,8 @@ impl Producers {
     }
 
     /// Checks that the leader may append a batch of a transaction now. Data needs an open or verified transaction. A
-    /// marker of transaction version 2 must not be a late one: its epoch is also that of the next transaction, which it
-    /// would end (KAFKA-19999).
+    /// late marker of transaction version 2 is rejected: it has the same epoch as the next transaction, and would
+    /// wrongly end that transaction (KAFKA-19999).
     pub(super) fn check_transaction(&self, batch: &BatchInfo, check: TransactionCheck) -> Result<(), ProducerError> {
         if !batch.is_transactional {
             return Ok(());

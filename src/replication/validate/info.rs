@@ -22,8 +22,8 @@ pub struct BatchInfo {
     pub base_timestamp: Timestamp,
     /// The largest timestamp of its records, or -1.
     pub max_timestamp: Timestamp,
-    /// The offset of the first record with the largest timestamp, relative to the base offset. It is exact after
-    /// [`super::validate()`], which reads the records, else the last record.
+    /// The offset of the first record with the largest timestamp, relative to the base offset. Exact only if
+    /// [`super::validate()`] has read the records; otherwise the offset of the last record.
     pub offset_of_max_timestamp: i32,
     /// The timestamp type.
     pub timestamp_type: TimestampType,

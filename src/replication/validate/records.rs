@@ -10,7 +10,7 @@ use model::{ErrorCode, ProducerEpoch, ProducerId, Timestamp, TransactionCheck};
 use super::check::{error_of, validate_size};
 use super::{BatchInfo, Rules, TargetCompression, Validated, ValidationError};
 
-/// The most record errors in a response, so that a small request cannot cause a huge response.
+/// The maximum number of record errors in a response, so that a small request cannot cause a huge response.
 const MAX_RECORD_ERRORS: usize = 4096;
 
 /// Validates the records of `batch`, which is all of `bytes`, and converts the batch where Kafka does.
@@ -92,7 +92,7 @@ impl<'a> RecordValidator<'a> {
             rules,
             now,
             max_record_bytes: match batch.compression() {
-                // `max.message.bytes` limits it.
+                // Uncompressed records are already limited by `max.message.bytes`.
                 Ok(Compression::None) | Err(_) => usize::MAX,
                 Ok(_) => rules.max_decompressed_record_bytes,
             },
@@ -180,7 +180,8 @@ fn rebuilt(
     level: Option<i32>,
     append_time: Option<Timestamp>,
 ) -> Result<Bytes, ValidationError> {
-    // Kafka's `MemoryRecordsBuilder` cannot write these. Where nothing is rebuilt, Kafka accepts them.
+    // Reject inconsistent producer fields, as Kafka's `MemoryRecordsBuilder` does. Kafka accepts the same fields in a
+    // batch that is not rebuilt.
     let unwritable = |message: &str| ValidationError::new(ErrorCode::UnknownServerError, message);
     if batch.producer_id() == ProducerId::NONE {
         if batch.is_transactional() {
@@ -207,7 +208,7 @@ fn rebuilt(
         }
         builder.append_record(&record, index, timestamp);
         index += 1;
-        // A batch that is too large need not be completed.
+        // Fail early once an uncompressed batch exceeds the size limit.
         if codec == Compression::None { validate_size(builder.uncompressed_len(), rules) } else { Ok(()) }
     })?;
     builder.build().map_err(error_of)

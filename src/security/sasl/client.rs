@@ -14,13 +14,13 @@ pub struct SaslClient {
     user: String,
     password: String,
     nonce: String,
-    /// The server's last message, if it has the right password.
+    /// The expected SCRAM server-final message, which proves that the server has the credential.
     expected: Option<Vec<u8>>,
 }
 
 impl SaslClient {
-    /// Starts an authentication. `nonce` is a random string that no other authentication has. The password of OAUTHBEARER
-    /// is the token. GSSAPI has another client, in the crate `kerberos`.
+    /// Starts an authentication. `nonce` must be random and unique. For OAUTHBEARER, `password` is the token. The
+    /// GSSAPI client is in the `kerberos` crate.
     pub fn new(mechanism: Mechanism, user: String, password: String, nonce: String) -> Self {
         Self { mechanism, user, password, nonce, expected: None }
     }
@@ -39,7 +39,7 @@ impl SaslClient {
     /// Returns the response to a token of the server, or `None` if the authentication is complete.
     ///
     /// # Errors
-    /// The token is invalid. The last token of SCRAM proves that the server has the user's credential.
+    /// The token is invalid, or the final SCRAM message fails to prove that the server has the user's credential.
     pub fn respond(&mut self, token: &[u8]) -> Result<Option<Vec<u8>>, SaslError> {
         let reject = |reason: &str| SaslError::Rejected(reason.to_owned());
         match (self.mechanism, &self.expected) {

@@ -1,5 +1,5 @@
-//! The server's side of OAUTHBEARER (RFC 7628, `OAuthBearerSaslServer`): the client sends a token. If it is rejected, the
-//! client reads the reason, and confirms that before the authentication fails.
+//! The server's side of OAUTHBEARER (RFC 7628, `OAuthBearerSaslServer`). If the client's token is rejected, the server
+//! sends an error challenge, and fails the authentication once the client has acknowledged it.
 
 use super::{Credentials, Evaluation, SaslError};
 

@@ -15,7 +15,7 @@ pub(super) const OTHER_AUTHORIZATION_ID: &str =
 pub struct ScramServer {
     mechanism: ScramMechanism,
     nonce: String,
-    /// The server's first message was sent.
+    /// Set once the server-first message has been sent.
     challenge: Option<Challenge>,
 }
 
@@ -42,7 +42,7 @@ impl ScramServer {
 
     fn first(&mut self, message: &str, credentials: &impl Credentials) -> Result<Evaluation, SaslError> {
         let first = ClientFirst::parse(message).ok_or(SaslError::InvalidCredentials)?;
-        // The user is the id of a delegation token then.
+        // With `tokenauth=true`, the user name is a delegation token id.
         let is_token = first.extensions.clone().any(|extension| extension.eq_ignore_ascii_case("tokenauth=true"));
         let found = match is_token {
             true => credentials.delegation_token(self.mechanism, &first.user),

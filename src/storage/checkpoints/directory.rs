@@ -79,7 +79,7 @@ impl DirCheckpoints {
         on_disk.iter().filter(|(_, offsets)| offsets.contains_key(at)).map(|(name, _)| *name).collect()
     }
 
-    /// Lowers the limit of a log. The files follow with [`DirCheckpoints::apply_limits`].
+    /// Lowers the limit of a log. Call [`DirCheckpoints::apply_limits`] to update the files.
     pub fn limit(&self, at: &TopicPartition, limit: Limit) {
         let mut limits = self.limits.lock();
         let known = limits.entry(at.clone()).or_insert(limit);
@@ -90,7 +90,7 @@ impl DirCheckpoints {
     /// Rewrites the files that exceed a limit, for all limited logs at once.
     pub fn apply_limits(&self) -> Result<(), CheckpointError> {
         let mut on_disk = self.on_disk.lock();
-        // Held until all files are written: another log may wait for this write.
+        // Hold the lock until all files are written: other logs may rely on this write to persist their limits.
         let mut limits = self.limits.lock();
         for name in ALL {
             let Some(known) = on_disk.get_mut(name) else { continue };

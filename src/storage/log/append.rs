@@ -30,7 +30,7 @@ pub struct LogAppendInfo {
 }
 
 impl LogAppendInfo {
-    /// Returns the number of offsets, which is that of the records.
+    /// Returns the number of records, computed from the offset range.
     pub fn record_count(&self) -> u64 {
         u64::try_from(self.last_offset.0 - self.first_offset.0 + 1).unwrap_or(0)
     }
@@ -137,8 +137,8 @@ impl Log {
     pub fn begin_epoch(&self, epoch: LeaderEpoch) -> Result<(), StorageError> {
         let writer = self.writer.lock();
         self.check(&writer)?;
-        // Thousands of partitions can get a new epoch when a broker starts: the file is written with the first record,
-        // or when the log is closed.
+        // Defer the checkpoint write until the first append or the close: thousands of partitions can get a new epoch
+        // at once when a broker starts.
         if self.epochs.write().assign(epoch, self.end_offset()) {
             self.epochs_unwritten.store(true, Ordering::Release);
         }
@@ -165,7 +165,7 @@ impl Log {
         }
         let newest = placed.iter().map(|batch| batch.info.max_timestamp).max().unwrap_or(Timestamp::NONE);
         self.roll_if_needed(writer, bytes, first.base, last.last(), newest, now)?;
-        // The epoch is in `leader-epoch-checkpoint` before its first record is written.
+        // Write the epoch to `leader-epoch-checkpoint` before writing its first record.
         match epoch_start {
             Some((epoch, start)) => self.assign_epoch(writer, epoch, start)?,
             None => {
@@ -178,7 +178,7 @@ impl Log {
         let position = active.size();
         let file = active.file().map_err(StorageError::Io)?;
         if let Err(error) = file.write_vectored_at(slices, position) {
-            // Removes a partial write: later batches must not follow half of one.
+            // Truncate the partial write, so that later batches do not follow a torn batch.
             return Err(match file.set_len(position) {
                 Ok(()) => StorageError::Io(error),
                 Err(_) => self.fail(error),
@@ -189,8 +189,8 @@ impl Log {
         active.set_size(position + bytes);
         let end = last.last().plus(1);
         writer.next_offset = end;
-        // Before the log end offset: followers may fetch the records at once, and the high watermark must not pass the
-        // start of a transaction that is not known to be open.
+        // Publish the first unstable offset before the log end offset. Followers may fetch at once and advance the high
+        // watermark, and the last stable offset must not follow it into an open transaction.
         self.publish_unstable(writer);
         *self.log_end.write() = LogEnd { end, base: active.base, size: position + bytes };
         Ok(self.appended(first.base, last.last(), append_time))
@@ -235,7 +235,7 @@ fn place_replicated(batch: &Batch<'_>, at: usize, end: Offset, epoch: LeaderEpoc
         return Err(AppendError::LaterEpoch { epoch: written_in, current: epoch });
     }
     batch.check_crc()?;
-    // The checksum does not cover the base offset.
+    // Range-check the base offset, which the checksum does not cover.
     if base.0 < 0 || base.0.checked_add(i64::from(i32::MAX)).is_none() {
         return Err(BatchError::Records("no log has such an offset").into());
     }

@@ -63,7 +63,8 @@ pub enum CleanStep {
     Done(Offset),
 }
 
-/// Why a compaction ended early. The log is complete in any case, and segments that were already replaced stay so.
+/// Why a compaction ended early. The log is complete in any case, and segments that were already replaced stay
+/// replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
     /// The log was truncated, deleted, moved or closed meanwhile.
@@ -162,7 +163,7 @@ impl Log {
     /// # Errors
     /// The disk failed, or a segment was deleted meanwhile.
     pub fn cleanable(&self, now: Timestamp) -> io::Result<CleanableRange> {
-        // Read first: a later truncation makes the range invalid.
+        // Read the generation first, so that any later truncation invalidates the range.
         let generation = self.cleaning_generation();
         let segments = self.segments.read().clone();
         let config = self.config();
@@ -185,7 +186,7 @@ impl Log {
             && checkpoint != range.first_dirty
         {
             let (dir, start) = (self.dir(), range.first_dirty);
-            // Retention moves the log start offset past the checkpoint all the time: no reason for a warning.
+            // Warn only without the delete policy: retention routinely moves the log start offset past the checkpoint.
             if !config.delete {
                 tracing::warn!(
                     dir = %dir.display(), %checkpoint, %start,
@@ -270,7 +271,7 @@ impl Cleaning {
             true => Err(CleanError::Interrupted),
             false => self.proceed(),
         };
-        // Files that were deleted during the step are no disk failure.
+        // After an abort, files may vanish mid-step: report an interruption, not a disk failure.
         step.map_err(|error| if self.log.is_aborted(self.generation) { CleanError::Interrupted } else { error })
     }
 
@@ -338,7 +339,7 @@ impl Cleaning {
         if is_full {
             left.clear();
         } else if reading.is_over() {
-            // The end of a segment can lack offsets.
+            // Advance to the end of the segment, past any offset gap after its last record.
             map.set_latest(end.plus(-1));
             left.pop_front();
         } else {
@@ -408,7 +409,7 @@ impl Cleaning {
         let bytes = reading.next(&mut self.buffer, self.cleaner_config.buffer_bytes)?;
         for batch in Batches::new(bytes) {
             let batch = checked(batch)?;
-            // The checksum does not cover the base offset.
+            // Range-check the offsets: the checksum does not cover the base offset.
             if batch.base_offset() < group.bounds.start || batch.last_offset() >= group.bounds.end {
                 let (offset, bounds) = (batch.base_offset(), &group.bounds);
                 return Err(CleanError::Uncleanable(format!(
@@ -477,7 +478,7 @@ impl SegmentGroup {
         if matches!(swapped, Ok(false)) {
             return Err(CleanError::Interrupted);
         }
-        // Also after a failure during the swap: the next start needs the files.
+        // Keep the files even if the swap failed midway: recovery needs them at the next startup.
         self.output.keep();
         Ok(swapped.map(drop)?)
     }

@@ -5,7 +5,7 @@
 pub struct LogConfig {
     /// `segment.bytes`: roll before a segment becomes larger.
     pub segment_bytes: u64,
-    /// `segment.ms`: roll when the first record is this much older than the next one.
+    /// `segment.ms`: roll when the segment's first batch is this much older than the batch being appended.
     pub segment_ms: i64,
     /// `segment.jitter.ms`: roll up to this much earlier, so that not all partitions roll at once.
     pub segment_jitter_ms: i64,

@@ -99,7 +99,8 @@ impl Log {
         if let Some(epoch) = alter_log_dirs::epoch_to_begin(current, self) {
             self.begin_epoch(epoch)?;
         }
-        // The current log is deleted next, and more of it may be flushed than its recovery point says.
+        // Flush everything before the current log is deleted: its records may be durable even beyond its recovery
+        // point, and the copy must be no less durable.
         self.flush(self.end_offset())?;
         self.copy_cleaner_checkpoint(current);
         Ok(())
@@ -108,8 +109,8 @@ impl Log {
     /// Reads complete batches from `from` on; none if the log was truncated during the read.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] also if a batch has another leader epoch than the epoch cache. The checksum does not
-    /// cover the epoch, and every copy would diverge there again.
+    /// [`StorageError::Corrupt`] also if a batch's leader epoch disagrees with the epoch cache. The checksum does not
+    /// cover the epoch, and every attempt to copy the log would diverge at that batch.
     fn read_untruncated(&self, from: Offset, max_bytes: usize) -> Result<Bytes, StorageError> {
         let before = self.truncations();
         let read = match self.read(from, max_bytes, self.end_offset(), true) {
@@ -127,7 +128,7 @@ impl Log {
                 None => Ok(bytes.clone()),
             }
         });
-        // Batches of two leader epochs may have been mixed in one read.
+        // Discard a read that raced with a truncation: it may mix batches from before and after it.
         if self.truncations() == before { read } else { Ok(Bytes::new()) }
     }
 

@@ -62,7 +62,7 @@ pub enum OpenError {
     /// A segment has the record format of Kafka 0.10 or older, which this broker does not read.
     #[error("{0} holds records of format {1}: let an older broker rewrite them first")]
     Format(PathBuf, i8),
-    /// `partition.metadata` cannot be parsed, or has another topic id than expected.
+    /// `partition.metadata` cannot be parsed, or has an unexpected topic id.
     #[error("{0}: {1}")]
     Metadata(PathBuf, String),
 }
@@ -108,8 +108,8 @@ pub enum AppendError {
         /// The log end offset.
         end: Offset,
     },
-    /// The leader sent a batch of a later epoch than its own: an election overtook its response, or the response is
-    /// corrupt.
+    /// The leader sent a batch of a later epoch than its own: the fetch raced with a leader election, or the response
+    /// is corrupt.
     #[error("the leader of epoch {current} sent a batch of epoch {epoch}")]
     LaterEpoch {
         /// The batch's epoch.

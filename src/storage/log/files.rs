@@ -57,7 +57,7 @@ impl PartitionDir {
         self.path(&name(offset, suffix))
     }
 
-    /// Opens a file of the directory, which cannot be renamed meanwhile.
+    /// Opens a file in the directory, and blocks renames of the directory meanwhile.
     pub(super) fn open<T>(&self, name: &str, open: impl FnOnce(PathBuf) -> io::Result<T>) -> io::Result<T> {
         let dir = self.0.read();
         open(dir.join(name))
@@ -143,7 +143,8 @@ pub(super) fn write_topic_id(dir: &Path, id: TopicId) -> io::Result<()> {
 /// or none.
 pub(super) fn share_topic_id(dir: &Path, id: TopicId, sibling: Option<&Path>) -> io::Result<()> {
     let path = dir.join(METADATA);
-    // The file may be deleted already, have too many links, or be on a file system without hard links.
+    // Fall back to writing the file if linking fails: the sibling's file may be deleted or have too many links, or the
+    // file system may not support hard links.
     if sibling.is_some_and(|sibling| host::fs::hard_link(sibling.join(METADATA), &path).is_ok()) {
         return Ok(());
     }

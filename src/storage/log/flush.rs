@@ -70,9 +70,9 @@ impl Log {
         self.log_end.read().base > self.recovery_point() || self.is_sealed_dirty.load(Ordering::Acquire)
     }
 
-    /// Syncs the sealed segments and writes the recovery point to disk, before compacted segments replace them. The
-    /// newer records that replace removed ones must not be lost afterwards, and recovery would take gaps after the
-    /// recovery point for lost records.
+    /// Syncs the sealed segments and writes the recovery point to disk, before compacted segments replace them.
+    /// Otherwise a crash could lose the records that supersede the removed ones, and recovery would mistake compaction
+    /// gaps above the recovery point for data loss.
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;
         let Some((checkpoints, at)) = &self.checkpoints else { return Ok(()) };
@@ -97,13 +97,13 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let log_end = *self.log_end.read();
-        // Includes everything appended meanwhile: the active segment is synced anyway.
+        // If the active segment is synced anyway, extend the flush to everything appended meanwhile.
         let upto = if upto > log_end.base { log_end.end } else { upto };
         let from = self.recovery_point();
         if upto <= from && !self.is_sealed_dirty.load(Ordering::Acquire) {
             return Ok(());
         }
-        // Recovery may have found other leader epochs than the file has.
+        // The leader epoch checkpoint may be stale, for example after recovery.
         self.write_epochs_if_changed(&mut writer).map_err(|error| self.fail(error))?;
         let unsynced = writer.take_unsynced();
         let segments = self.unsynced_segments(from, upto);
@@ -123,9 +123,8 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the value for `recovery-point-offset-checkpoint`: the recovery point, or the offset before it while the
-    /// indexes of the segment that ends there are unsynced. Recovery rebuilds the indexes of the segment that contains
-    /// the recovery point.
+    /// Returns the value for `recovery-point-offset-checkpoint`. This is the recovery point, minus one if the segment
+    /// with the last flushed record has unsynced indexes, so that recovery includes that segment and rebuilds them.
     pub fn recovery_checkpoint(&self) -> Offset {
         let point = self.recovery_point();
         let last = point.plus(-1);

@@ -14,8 +14,8 @@ use super::offset_index::OffsetEntry;
 use super::time_index::TimeEntry;
 pub use super::txn_index::read as aborted_txns;
 
-/// Calls `visit` with each batch of a segment or snapshot and its position, until it breaks. Returns the position after
-/// the last batch, and the reason if the file does not end there. Checksums are not checked.
+/// Calls `visit` with each batch of a segment or snapshot and its position, until `visit` returns `Break`. Returns the
+/// position after the last batch, and the reason if the file does not end there. Checksums are not checked.
 ///
 /// # Errors
 /// The file cannot be read, or `visit` fails.
@@ -43,7 +43,7 @@ pub fn time_index(path: &Path, base: Offset) -> io::Result<Vec<(Timestamp, Offse
     Ok(entries::<TimeEntry>(path, base)?.iter().map(|entry| (entry.timestamp, entry.offset)).collect())
 }
 
-/// Reads the entries up to the first one of zeros: the index of an active segment is preallocated.
+/// Reads the entries up to the first all-zero entry: the index of an active segment is preallocated.
 fn entries<E: Entry>(path: &Path, base: Offset) -> io::Result<Vec<E>> {
     let bytes = host::fs::read(path)?;
     let used = bytes.chunks_exact(E::LEN).take_while(|entry| entry.iter().any(|byte| *byte != 0));

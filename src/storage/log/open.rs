@@ -35,7 +35,7 @@ pub struct OpenOptions {
     /// From `cleaner-offset-checkpoint`, if it has the log.
     pub cleaner_checkpoint: Option<Offset>,
     /// The checkpoints of the log directory, and the log's key in them. A truncation lowers them first. `None` for a
-    /// log that every start reads completely.
+    /// log that is read in full at every startup.
     pub checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
 }
 

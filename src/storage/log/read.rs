@@ -70,8 +70,8 @@ impl Log {
         self.retry_if_corrupt(|| self.plan(from, max_bytes, upto, min_one_batch))
     }
 
-    /// Calls `read`, and once more if it found corrupt bytes, this time without concurrent appends and truncations.
-    /// Bytes that are truncated and rewritten during a read look corrupt too.
+    /// Calls `read`, and retries once under the writer lock if it reports corruption: a read that races with a
+    /// truncation and new appends can look corrupt.
     pub(super) fn retry_if_corrupt<T>(&self, read: impl Fn() -> Result<T, ReadError>) -> Result<T, ReadError> {
         match read() {
             Err(ReadError::Storage(StorageError::Corrupt(_))) => {
@@ -101,8 +101,7 @@ impl Log {
             let size = if segment.base == log_end.base { log_end.size } else { segment.size() };
             let file = self.file_of(&segment, log_end.base)?;
             let Some(first) = segment.find(&file, from, size)? else {
-                // No record at or after `from` in this segment: the next one has it. Skipping further would lose
-                // records.
+                // This segment has no record at or after `from`: continue with the next segment.
                 here = next_base.and_then(|base| self.segment_with(base));
                 continue;
             };
@@ -133,7 +132,7 @@ impl Log {
                 whole_batches(&segment, &file, first.position, first.position + max, limit)?
             };
             if next_offset <= from {
-                // The reader would repeat the same fetch for ever.
+                // Report corruption if the read makes no progress, or the client would repeat this fetch forever.
                 return Err(StorageError::Corrupt(format!("no batch follows offset {from}")).into());
             }
             let len = u32::try_from(end - first.position).unwrap_or(u32::MAX);
@@ -199,7 +198,7 @@ impl Log {
         Ok(file)
     }
 
-    /// Adds a sealed segment to the open ones, and closes the oldest of them.
+    /// Adds a sealed segment to the cache of open files, and evicts the oldest entry if the cache is full.
     pub(super) fn keep_open(&self, segment: &Arc<Segment>) {
         let mut recent = self.recently_read.lock();
         recent.push(segment.clone());
@@ -221,7 +220,7 @@ fn position_of(segment: &Segment, file: &File, upto: Offset, size: u64) -> io::R
 fn whole_batches(segment: &Segment, file: &File, from: u64, max: u64, limit: u64) -> io::Result<(u64, Offset)> {
     let boundary = segment.boundary_before(max)?.max(from);
     match whole_batches_from(boundary, segment, file, max, limit) {
-        // The index may be corrupt, not the segment.
+        // Retry without the index, in case only the index is corrupt.
         Err(error) if is_corruption(&error) && boundary > from => whole_batches_from(from, segment, file, max, limit),
         found => found,
     }

@@ -87,8 +87,8 @@ impl LogLoader<'_> {
         Ok((end, problem.or(stopped)))
     }
 
-    /// Adds the leader epoch of a batch. It overrules the checkpoint, which can be older than the log after a power
-    /// cut, and have epochs that a truncation had removed.
+    /// Adds the leader epoch of a batch. The batch overrides the checkpoint, which after a power cut can be stale and
+    /// still list truncated epochs.
     fn note_epoch(&mut self, epoch: LeaderEpoch, first: Offset, last: Offset) {
         if epoch.0 >= 0 && self.epochs.latest_epoch().is_some_and(|latest| latest > epoch) {
             let stale = self.epochs.entries().find(|(known, start)| *known > epoch && *start <= last);
@@ -103,8 +103,8 @@ impl LogLoader<'_> {
 }
 
 /// Adds the batches from the end offset of `producers` up to `upto` to the producer state. Calls `at_base` for each
-/// segment that is read from its start. Corrupt batches are ignored, and so is everything that cannot be found after
-/// one: this must not keep the log from being opened.
+/// segment that is read from its start. Skips corrupt batches, and any batches that they make unreachable: corruption
+/// must not prevent the log from opening.
 pub(super) fn advance(
     producers: &mut Producers,
     segments: &[Arc<Segment>],

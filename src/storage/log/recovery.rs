@@ -66,7 +66,7 @@ pub(super) struct LogLoader<'a> {
     /// The producer state at the end of the segment that was recovered last.
     pub(super) producers: Option<Producers>,
     deleted_files: DeletedFiles,
-    /// The end offset of the segment that was recovered last, if it has every offset from its base offset on.
+    /// The end offset of the segment that was recovered last, if it has no offset gaps.
     pub(super) dense_end: Option<Offset>,
     /// All records below are flushed, with their indexes.
     recovery_point: Offset,
@@ -137,7 +137,8 @@ impl<'a> LogLoader<'a> {
             Ok(text) => EpochCache::from_checkpoint(text).map_err(|error| error.to_string()),
         };
         match read {
-            // A power cut can truncate the file, even to nothing. A log without leader epochs has an empty file too.
+            // After an unclean shutdown, distrust an empty or incomplete file: a power cut may have truncated it. An
+            // empty file can also be legitimate, but the two cases look the same.
             Ok(epochs) => {
                 self.trust_flushed =
                     self.options.clean || text.is_ok_and(|text| text.ends_with('\n') && text.lines().count() > 1);
@@ -234,7 +235,7 @@ impl<'a> LogLoader<'a> {
             }
             segments.push(segment);
         }
-        // Newest first, and the truncation last: a crash in between must not leave a gap in the log.
+        // Delete segments newest first, and truncate last, so that a crash in between leaves no gap in the log.
         for segment in lost.iter().rev() {
             self.delete_segment(segment)?;
         }
@@ -253,11 +254,11 @@ impl<'a> LogLoader<'a> {
         checkpoints.apply_limits().map_err(io::Error::other)
     }
 
-    /// Returns whether the segment before the one at `base` has lost its end in a power cut. If the rest ends with a
-    /// complete batch, it looks valid.
+    /// Returns whether the segment before the one at `base` has lost its tail in a power cut. If it was cut at a batch
+    /// boundary, only the offset gap reveals the loss.
     ///
     /// Compaction leaves gaps too, but compacted segments are synced before they are swapped in. So a gap below the
-    /// recovery point or the cleaner checkpoint is no loss. Records below the log start offset are not needed.
+    /// recovery point or the cleaner checkpoint is not data loss. Records below the log start offset are not needed.
     fn is_after_lost_records(&self, base: Offset) -> bool {
         let OpenOptions { recovery_point, log_start, cleaner_checkpoint, .. } = self.options;
         let safe = (*recovery_point).max(*log_start).max(cleaner_checkpoint.unwrap_or(Offset(0)));
@@ -272,7 +273,7 @@ impl<'a> LogLoader<'a> {
             let end = match tail {
                 Ok(Tail { end, next_offset }) if end == last.size() => next_offset,
                 Err(error) if !is_corruption(&error) => return Err(error.into()),
-                // The shutdown was not clean, despite the marker.
+                // The last segment has an invalid tail: recover it, despite the clean shutdown marker.
                 _ => {
                     let before = segments.split_last().map_or(&[][..], |(_, before)| before);
                     if self.recover_segment(&last, before)? {
@@ -310,7 +311,8 @@ impl<'a> LogLoader<'a> {
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == end => producers,
             _ if had_none && self.options.clean && self.trust_flushed => {
-                // No producer ever used a producer id, or the snapshots were removed on purpose.
+                // No snapshots after a clean shutdown: skip the replay. Either no batch ever had a producer id, or the
+                // snapshots were removed on purpose.
                 let mut producers = Producers::starting_at(start);
                 for base in newest {
                     producers.set_end_offset(base);

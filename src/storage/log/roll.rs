@@ -41,8 +41,8 @@ impl Log {
         let is_far = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_full = size > 0 && active.is_index_full(config.segment_index_bytes);
         if size + bytes > config.segment_bytes || is_old || is_full || is_far {
-            // The new segment starts at the log end offset, since recovery would take a gap for lost records. It starts
-            // at `first` only if the relative offset of `last` would still be too large.
+            // The new segment starts at the log end offset, since recovery would mistake a gap for lost records. It
+            // starts at `first` only if the relative offset of `last` would still be too large.
             let next = writer.next_offset;
             let is_far = last.0 - next.0 > i64::from(i32::MAX);
             self.roll_at(writer, if is_far { first } else { next }, now)?;
@@ -59,7 +59,7 @@ impl Log {
     }
 
     fn begin_segment(&self, writer: &mut Writer, old: &Arc<Segment>, base: Offset, now: Timestamp) -> io::Result<()> {
-        // The indexes of the old segment may be unsynced. Then the recovery point on disk must not cover it.
+        // Lower the recovery point on disk first: it must not cover a sealed segment with unsynced indexes.
         if std::mem::take(&mut writer.is_limited) {
             self.apply_checkpoint_limits()?;
         }
@@ -91,7 +91,7 @@ impl Log {
         epoch: LeaderEpoch,
         start: Offset,
     ) -> Result<(), StorageError> {
-        // Usually the epoch is known, and readers need not wait for the lock.
+        // Check before taking the write lock, which blocks readers: the epoch is usually unchanged.
         if self.latest_epoch() != Some(epoch) && self.epochs.write().assign(epoch, start) {
             self.epochs_unwritten.store(true, Ordering::Release);
         }

@@ -7,7 +7,7 @@ use host::fs::File;
 use model::batch::{Batch, BatchError, HEADER_LENGTH, LOG_OVERHEAD, crc32c_append};
 use model::{LeaderEpoch, Offset, Timestamp};
 
-/// Bytes per read for headers; usually more than the distance of two index entries.
+/// Bytes per read for headers; usually more than the distance between two index entries.
 const WINDOW: u64 = 4096 + 1024;
 /// Bytes per read for complete batches.
 const LARGE: u64 = 1 << 20;
@@ -128,7 +128,7 @@ fn part<const N: usize>(header: &[u8; HEADER_LENGTH], at: usize) -> [u8; N] {
 }
 
 /// Checks the CRC of the batch at `position`, if it is a large one. Called before a batch is read as a whole: a corrupt
-/// length could otherwise allocate as much memory as the segment is large.
+/// length could otherwise cause an allocation as large as the segment.
 pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Result<(), BatchError>> {
     if len <= LARGE {
         return Ok(Ok(()));
@@ -147,7 +147,7 @@ pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Re
     Ok(if stored == computed { Ok(()) } else { Err(BatchError::Crc { stored, computed }) })
 }
 
-/// Calls `visit` for each complete batch from `position` on, until it breaks, or up to `limit`. Returns the end
+/// Calls `visit` for each complete batch from `position` to `limit`, until `visit` returns `Break`. Returns the end
 /// position of the last visited batch, and the error of the next one, if it is invalid.
 ///
 /// Checks only length and magic byte. The CRC is checked by `visit`.

@@ -220,7 +220,7 @@ impl Segment {
             return Ok(None);
         }
         let first = match self.headers(&*self.file_uncached()?, 0, self.size()).next() {
-            // Appends continue after a corrupt first batch. The segment is then rolled by the time when it was opened.
+            // A corrupt first batch must not block appends. `segment.ms` then counts from when the segment was opened.
             Err(error) if is_corruption(&error) => Some(Timestamp::NONE),
             header => header?.map(|header| header.max_timestamp),
         };
@@ -269,7 +269,7 @@ impl Segment {
 
     /// Returns whether an index of at most `max_bytes` bytes has no room for another entry.
     pub(super) fn is_index_full(&self, max_bytes: u64) -> bool {
-        // Reserves one entry of the time index for the last one, which is added at the roll.
+        // Reserve one time index slot for the final entry, which is added at the roll.
         self.offsets.read().len() as u64 >= max_bytes / 8 || self.times.read().len() as u64 + 1 >= max_bytes / 12
     }
 
@@ -309,7 +309,7 @@ impl Segment {
 
     /// Syncs all files, if one has changed.
     pub(super) fn sync(&self) -> io::Result<()> {
-        // Cleared first: later changes set it again.
+        // Clear the flag before syncing, so that a concurrent change sets it again.
         if !self.is_dirty.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
@@ -371,7 +371,7 @@ impl Segment {
     }
 
     fn find_from(&self, from: u64, file: &File, offset: Offset, limit: u64) -> io::Result<Option<BatchHeader>> {
-        // The index points too far: continuing would skip records.
+        // An index entry that points past `offset` is an error: following it would skip records.
         let too_far = || {
             let message = format!("the index entry for offset {offset} points too far, to position {from}");
             io::Error::new(io::ErrorKind::InvalidData, message)

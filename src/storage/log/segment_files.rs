@@ -47,7 +47,7 @@ impl SegmentFiles {
         self.partition_dir.path(&format!("{}{file_suffix}", files::name(self.base, suffix)))
     }
 
-    /// Opens a file under its present name, which does not change meanwhile.
+    /// Opens a file under its current name, and blocks renames meanwhile.
     pub(super) fn open(&self, suffix: &str, open: impl FnOnce(PathBuf) -> io::Result<File>) -> io::Result<Arc<File>> {
         match &*self.state.read() {
             State::Live(file_suffix) => {

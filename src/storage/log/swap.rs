@@ -11,8 +11,8 @@ use super::segment::Segment;
 use super::{Log, StorageError};
 
 impl Log {
-    /// Returns the present generation. A compaction keeps the one at its start, and is aborted when it differs: the log
-    /// was truncated, moved or closed.
+    /// Returns the cleaning generation, which increases when the log is truncated, moved or closed. A compaction aborts
+    /// if the generation has changed since it started.
     pub(super) fn cleaning_generation(&self) -> u64 {
         self.cleaning_generation.load(Ordering::Acquire)
     }
@@ -22,7 +22,7 @@ impl Log {
         self.cleaning_generation() != generation
     }
 
-    /// Aborts the running compaction: the log no longer has what it read.
+    /// Aborts the running compaction, because the data that it has read may be stale.
     pub(super) fn abort_cleaning(&self) {
         self.cleaning_generation.fetch_add(1, Ordering::AcqRel);
     }
@@ -69,7 +69,7 @@ impl Log {
         Ok(true)
     }
 
-    /// Returns the index of the first of these segments, if the list has all of them, and more after them.
+    /// Returns the index of `old` in the segment list, if all its segments are still there and none is the active one.
     fn index_of(&self, old: &[Arc<Segment>]) -> Option<usize> {
         let segments = self.segments.read();
         let first = old.first()?;

@@ -55,7 +55,7 @@ impl Log {
     fn find_max_timestamp(&self) -> Result<TimestampAndOffset, ReadError> {
         let log_end = *self.log_end.read();
         let segments = self.segments_from(self.start_offset());
-        // Finds the first segment of several with the same timestamp; `max_by_key` returns the last one.
+        // Iterate in reverse so that the first segment wins a tie: `max_by_key` returns the last maximum.
         let Some(segment) = segments.iter().rev().max_by_key(|segment| segment.max_timestamp_so_far().timestamp) else {
             return Ok(None);
         };
@@ -82,7 +82,7 @@ fn first_record(
     let mut bytes = vec![0; header.len as usize];
     file.read_exact_at(&mut bytes, header.position)?;
     let batch = Batch::first(&bytes).map_err(corrupt)?;
-    // Corrupt bytes could need any amount of memory when they are decompressed.
+    // Check the CRC first: decompressing corrupt bytes could use a huge amount of memory.
     batch.check_crc().map_err(corrupt)?;
     let payload = payload(&batch, MAX_BYTES).map_err(corrupt)?;
     for record in payload.records() {

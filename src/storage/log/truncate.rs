@@ -51,18 +51,18 @@ impl Log {
             let kept = segments.partition_point(|segment| segment.base <= end);
             segments.split_off(kept)
         };
-        // Newest first: a crash in between must not leave a gap in the log.
+        // Delete newest first: a crash in between must not leave a gap in the log.
         for segment in removed.iter().rev() {
             self.delete_segment(writer, segment, now)?;
         }
         let Some(active) = self.active() else { return Ok(()) };
-        // Records that are appended here are dirty (`maybeTruncateCheckpoint`).
+        // Records appended to the new active segment will need compaction (`maybeTruncateCheckpoint`).
         self.lower_cleaner_checkpoint(active.base);
-        // Readers see the new end before any record is removed.
+        // Lower the high watermark before removing records, so that consumers stop at the new end.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);
         writer.next_offset = active.truncate(end)?.next_offset;
         *self.log_end.write() = LogEnd { end, base: active.base, size: active.size() };
-        // A concurrent call can have raised it to the old end meanwhile.
+        // Lower it again: a concurrent `set_high_watermark` may have raised it up to the old log end offset.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);
         self.start.fetch_min(end.0, Ordering::AcqRel);
         writer.bytes_since_index = 0;
@@ -97,10 +97,11 @@ impl Log {
     }
 
     /// Lowers the checkpoints on disk to `end` (`LogManager.truncateTo`), before the files are truncated. Otherwise
-    /// recovery would skip whatever a power cut leaves there, and the records appended afterwards.
+    /// recovery would skip the truncated range after a power cut, including any records appended there since.
     fn truncate_checkpoints(&self, end: Offset) -> io::Result<()> {
         self.recovery_point.fetch_min(end.0, Ordering::AcqRel);
-        // The truncated segment must be recovered even after a roll: its indexes are unsynced.
+        // Keep the recovery point inside the truncated segment, so that recovery rebuilds its unsynced indexes even
+        // after a roll.
         let base = self.segment_with(end).map_or(end, |(segment, _)| segment.base);
         self.limit_checkpoints(Limit { recovery_point: end.plus(-1).max(base.min(end)), end });
         self.apply_checkpoint_limits()

@@ -16,7 +16,7 @@ pub struct AbortedTxn {
     pub first_offset: Offset,
     /// The offset of the abort marker.
     pub last_offset: Offset,
-    /// The last stable offset after the marker. This entry and those before it have all aborted transactions below.
+    /// The last stable offset after the marker. No later entry has a transaction that starts below this offset.
     pub last_stable_offset: Offset,
 }
 

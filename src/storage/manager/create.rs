@@ -97,7 +97,7 @@ impl LogManager {
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
         let mut results: Results = specs.iter().map(|_| None).collect();
         let mut left: Vec<(usize, LogSpec)> = specs.into_iter().enumerate().collect();
-        // Each round but the last takes a directory offline.
+        // The loop terminates: it repeats only when another directory has gone offline.
         while !left.is_empty() {
             let jobs = self.plan(left, &mut results);
             left = self.create_all(jobs, &mut results);

@@ -18,7 +18,7 @@ use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::{Log, LogConfig, OpenOptions, StorageError};
 
-/// The maximum number of preferred directories. Some are dropped beyond it.
+/// The maximum number of entries in `preferred_dirs`. Beyond it, existing entries are evicted.
 const MAX_PREFERRED_DIRS: usize = 50_000;
 
 /// Why the current log was not replaced. Nothing has changed, except that a directory may have failed.
@@ -132,7 +132,8 @@ impl LogManager {
             Err(error.into())
         };
         let (name, deleted) = (current.log.dir(), current.dir.path().join(names::deleted(at)));
-        // Each rename is synced before the next one, so that a power cut leaves no other states than a crash.
+        // Each rename is synced before the next one, so that a power cut can only leave states that a process crash
+        // could.
         if let Err(error) = current.log.rename_dir(deleted.clone()).and_then(|()| sync(&current.dir)) {
             return failed(&current, error);
         }

@@ -42,7 +42,7 @@ impl Schedule {
 /// Returns whether a task is due, and schedules its next run.
 fn is_due(next: &mut Timestamp, every_ms: i64, now: Timestamp) -> bool {
     let due = now >= *next;
-    // After the clock was set back, tasks must not wait until it has caught up.
+    // Also reschedule if the clock was set back, so that the task does not stall until the clock catches up.
     if due || next.ms_since(now) > every_ms.max(FIRST_ROUND_MS) {
         *next = now.plus_ms(every_ms);
     }
@@ -161,7 +161,7 @@ impl LogManager {
         }
     }
 
-    /// Takes the directories offline that have a log with a disk failure.
+    /// Takes a directory offline if any of its logs had a disk failure.
     pub(super) fn take_failed_dirs_offline(&self) {
         for (_, hosted) in self.all_hosted().into_iter().chain(self.all_future_logs()) {
             if let Some(reason) = hosted.log.disk_failure()

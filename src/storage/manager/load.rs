@@ -66,9 +66,9 @@ struct CheckpointOffsets {
 }
 
 impl LogManager {
-    /// Opens all logs. `config_of` returns the configuration of a topic. `is_stray` returns whether the metadata does
-    /// not assign a partition, with the topic id in its directory, to this broker. `assigned` returns the assigned
-    /// directory of a partition.
+    /// Opens all logs. `config_of` returns the configuration of a topic. `is_stray` gets a partition and the topic id
+    /// found on disk, and returns true if the metadata does not assign that replica to this broker. `assigned` returns
+    /// the assigned directory of a partition.
     pub fn load(
         &self,
         config_of: impl Fn(&TopicName) -> LogConfig + Sync,
@@ -77,7 +77,8 @@ impl LogManager {
         now: Timestamp,
     ) -> Result<LoadSummary, LoadError> {
         let started = host::clock::monotonic();
-        // Not before: a start that fails earlier has changed no log, and the next one must not count as one after a crash.
+        // Remove the clean shutdown markers only now. A startup that fails earlier has changed no log, and must not
+        // count as an unclean shutdown.
         for directory in self.dirs.iter().filter(|directory| directory.clean.is_some() && directory.dir.is_online()) {
             let _ = directory.dir.watch(dirs::remove_clean_shutdown(directory.dir.path()));
         }
@@ -138,7 +139,7 @@ impl LogManager {
             let is_here = |at: &TopicPartition| {
                 [logs.get(at), future_logs.get(at)].into_iter().flatten().any(|it| Arc::ptr_eq(&it.dir, &directory.dir))
             };
-            // Offsets of a missing log must not apply to a later log of the same name.
+            // Drop the checkpoint entries of missing logs, so that they never apply to a new log of the same name.
             if !checkpoints.all().all(is_here) {
                 self.mark_checkpoints_stale(&directory.dir);
             }
@@ -173,8 +174,8 @@ impl LogManager {
     }
 
     /// Decides which future logs continue to be copied. A future log without a current one becomes the current log:
-    /// either the replacement was interrupted, or nothing else is left. While a directory is offline, it may have the
-    /// current log.
+    /// either the replacement was interrupted, or it is the only copy left. It is not promoted if the current log is
+    /// corrupt or may be in an offline directory.
     fn resolve_future_logs(
         &self,
         logs: &mut BTreeMap<TopicPartition, Hosted>,
@@ -228,15 +229,15 @@ impl LogManager {
         }
     }
 
-    /// Takes the directory of a log offline after a disk failure. The other directories are loaded.
+    /// Takes the directory of a log offline after a disk failure. The other directories continue to load.
     fn fail_dir<T>(job: &Job<'_>, error: &std::io::Error) -> Result<Option<T>, LoadError> {
         job.directory.dir.fail(error);
         Ok(None)
     }
 }
 
-/// Keeps the log in the assigned directory, of two logs of one partition, and renames the other to `-stray`. Apache
-/// Kafka can leave both if it is killed while it replaces a current log.
+/// Resolves two logs of the same partition: keeps the one in the assigned directory, and renames the other to `-stray`.
+/// Apache Kafka can leave both if it is killed while it replaces a current log.
 fn keep_assigned(
     at: &TopicPartition,
     first: Hosted,

@@ -56,7 +56,7 @@ pub(super) fn stray(at: &TopicPartition) -> String {
     unique(at, STRAY)
 }
 
-/// Returns a directory name for a future log. The topic name must be complete, so it can be too long: see
+/// Returns a directory name for a future log. The topic name cannot be shortened, so the result may be too long: see
 /// [`is_too_long_to_move`].
 pub(super) fn future_log(at: &TopicPartition) -> String {
     format!("{at}.{}{FUTURE}", host::random::uuid().0.simple())

@@ -29,7 +29,7 @@ pub(super) fn check(dir: &Path) -> io::Result<(LogCheck, Offset)> {
         Some((base, "log")) => Some((base, entry.path.clone(), entry.len)),
         _ => None,
     };
-    // They are sorted by name, and so by base offset.
+    // The entries are sorted by name, and so by base offset.
     let segments: Vec<_> = entries.iter().filter_map(logs).collect();
     let mut at = Position { next: segments.first().map_or(Offset(0), |(base, ..)| *base), epoch: LeaderEpoch(-1) };
     for (number, (base, path, len)) in segments.iter().enumerate() {

@@ -1,7 +1,7 @@
 //! The metrics in a PushTelemetry request: OTLP's `MetricsData` in Protobuf, perhaps compressed.
 //!
-//! The messages are read in place, and only so many values are kept as a client may have. A general decoder would build all
-//! of them first: a hundred times the size of a payload with many empty ones.
+//! Messages are parsed in place, and values beyond the per-client series limit are dropped. A generic decoder would
+//! allocate every message first, which takes a hundred times the payload size if most messages are empty.
 
 use std::borrow::Cow;
 
@@ -35,7 +35,7 @@ pub(super) struct Series {
 pub(super) struct DataPoint {
     pub(super) series: Series,
     pub(super) value: f64,
-    /// True for the change since the last push.
+    /// True if the value is a delta since the last push.
     pub(super) is_increment: bool,
 }
 
@@ -45,7 +45,7 @@ pub(super) fn codec(id: i8) -> Option<Compression> {
     codecs.get(usize::try_from(id).ok()?).copied()
 }
 
-/// Returns the gauges and sums in a payload, up to the number of series of a client; `None` if it is malformed.
+/// Returns the gauges and sums in a payload, up to the per-client series limit; `None` if the payload is malformed.
 pub(super) fn decode(push: Push<'_>) -> Option<Vec<DataPoint>> {
     let payload = match codec(push.compression)? {
         Compression::None => Cow::Borrowed(push.metrics),
@@ -82,7 +82,7 @@ fn read_metric(metric: &[u8], points: &mut Vec<DataPoint>) -> Option<()> {
     })?;
     let kind = if is_monotonic { Kind::Counter } else { Kind::Gauge };
     let name = String::from_utf8_lossy(name);
-    // Clients must not pass their metrics off as those of the broker.
+    // Prefix non-standard names, so that a client cannot spoof broker metrics.
     let prefix = if name.starts_with("org.apache.kafka.") { "" } else { "client_" };
     let suffix = if kind == Kind::Counter && !name.ends_with("total") { "_total" } else { "" };
     let name = format!("{prefix}{}{suffix}", prometheus_name(&name));
@@ -116,7 +116,7 @@ fn read_point(point: &[u8]) -> Option<Option<(Labels, f64)>> {
         }
         Some(())
     })?;
-    // Prometheus rejects the whole page for a label without a name.
+    // Drop labels that the broker adds itself, and unnamed labels, which would make the whole scrape fail.
     labels.retain(|(name, _)| !["", "client_id", "client_instance_id"].contains(&name.as_str()));
     labels.sort();
     labels.dedup_by(|a, b| a.0 == b.0);
@@ -157,7 +157,7 @@ fn prometheus_name(name: &str) -> String {
 
 /// The value of a field in Protobuf.
 enum Value<'a> {
-    /// An integer, or the bits of another number.
+    /// An integer, or the bits of a floating-point number.
     Number(u64),
     /// A string or a message.
     Bytes(&'a [u8]),

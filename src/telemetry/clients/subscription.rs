@@ -4,7 +4,7 @@
 use model::Uuid;
 use regex::Regex;
 
-/// A client, as subscriptions can match it (`ClientMetricsInstanceMetadata`).
+/// The client attributes that subscriptions match on (`ClientMetricsInstanceMetadata`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientInfo {
     /// `client.id`.
@@ -54,7 +54,7 @@ impl Subscription {
         Ok(Self { metrics, interval_ms, patterns })
     }
 
-    /// Returns true if it is for this client.
+    /// Returns true if the subscription matches this client.
     pub(super) fn matches(&self, id: Uuid, client: &ClientInfo) -> bool {
         self.patterns.iter().all(|(name, _, pattern)| match name.as_str() {
             "client_instance_id" => pattern.is_match(&id.to_string()),

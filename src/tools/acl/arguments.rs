@@ -5,7 +5,7 @@ use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, CLUSTER, Patte
 /// The options that name resources.
 #[derive(Debug, Default, clap::Args)]
 pub struct ResourceArgs {
-    /// A topic; `*` is all. May be repeated, as the other options of this kind.
+    /// A topic, or `*` for all topics. May be repeated, like the other options that take a resource name.
     #[arg(long)]
     topic: Vec<String>,
     /// A group.
@@ -48,31 +48,31 @@ impl ResourceArgs {
 pub struct AddArgs {
     #[command(flatten)]
     resources: ResourceArgs,
-    /// The relation between the names and those of resources: literal or prefixed.
+    /// How resource names are matched: literal or prefixed.
     #[arg(long, value_name = "TYPE", value_parser = pattern_type)]
     resource_pattern_type: Option<PatternType>,
     /// A principal that may do the operations, such as User:alice. May be repeated.
     #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
     allow_principal: Vec<String>,
-    /// A principal that must not.
+    /// A principal that is denied the operations. May be repeated.
     #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
     deny_principal: Vec<String>,
-    /// An address from which the allowed principals may connect.
+    /// Limits --allow-principal to clients at this address.
     #[arg(long, value_name = "ADDRESS")]
     allow_host: Vec<String>,
-    /// An address from which the denied principals must not connect.
+    /// Limits --deny-principal to clients at this address.
     #[arg(long, value_name = "ADDRESS")]
     deny_host: Vec<String>,
-    /// An operation, such as Read; all without it. May be repeated.
+    /// An operation, such as Read; the default is All. May be repeated.
     #[arg(long, value_parser = operation)]
     operation: Vec<AclOperation>,
-    /// The operations of a producer on the topics and transactional ids.
+    /// Selects the operations that a producer needs on the topics and transactional ids.
     #[arg(long, conflicts_with = "operation")]
     producer: bool,
-    /// The operations of a consumer on the topics and groups.
+    /// Selects the operations that a consumer needs on the topics and groups.
     #[arg(long, conflicts_with = "operation")]
     consumer: bool,
-    /// With --producer: idempotent producers, which need it before Kafka 2.8.
+    /// With --producer: adds IdempotentWrite on the cluster, which idempotent producers need before Kafka 2.8.
     #[arg(long, requires = "producer")]
     idempotent: bool,
 }

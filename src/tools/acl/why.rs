@@ -31,7 +31,7 @@ pub struct WhyArgs {
     /// The `super.users` of the brokers, which Apache Kafka does not show to clients.
     #[arg(long, value_name = "PRINCIPAL;...")]
     super_users: Option<String>,
-    /// The brokers have `allow.everyone.if.no.acl.found=true`.
+    /// Assumes that the brokers have `allow.everyone.if.no.acl.found=true`.
     #[arg(long)]
     allow_everyone_if_no_acl_found: bool,
 }

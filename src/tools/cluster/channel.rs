@@ -7,7 +7,7 @@ use arc_swap::ArcSwap;
 use client::ChannelBuilder;
 use config::{NodeConfig, Settings, preset};
 
-/// The listener of a node that connects to others as the command does.
+/// The placeholder listener name used to translate client settings into node settings.
 const LISTENER: &str = "CLIENT";
 
 /// Reads `security.protocol`, `sasl.*` and `ssl.*`. Without a file, connections are neither encrypted nor authenticated.
@@ -30,8 +30,8 @@ fn channel(client: Settings) -> Result<ChannelBuilder, String> {
     requests::inter_broker_channel(&Arc::new(ArcSwap::from_pointee(node)))
 }
 
-/// Returns the settings of a node that connects to other nodes as a client with these settings connects to brokers. Both
-/// have the same keys, except for the protocol and the mechanism.
+/// Translates client settings into the equivalent inter-broker settings of a node. The keys are the same, except for
+/// the security protocol and the SASL mechanism.
 fn node_settings(client: Settings) -> Result<Settings, String> {
     let protocol = client.get("security.protocol").map_or("PLAINTEXT", String::as_str).to_uppercase();
     if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {

@@ -30,7 +30,7 @@ pub enum Command {
     },
 }
 
-/// The options of changes.
+/// The options of `upgrade` and `downgrade`.
 #[derive(Debug, clap::Args)]
 #[group(id = "levels", required = true, multiple = true, args = ["metadata", "feature", "release_version"])]
 pub struct ChangeArgs {
@@ -40,7 +40,7 @@ pub struct ChangeArgs {
     /// The level of another feature; 0 disables it. May be repeated.
     #[arg(long, short, value_name = "NAME=LEVEL", value_parser = options::key_value)]
     feature: Vec<(String, String)>,
-    /// Sets all features to the levels of new clusters of this version of Apache Kafka, such as 4.1.
+    /// Sets all features to their default levels in this Apache Kafka release, such as 4.1.
     #[arg(long, value_name = "VERSION", value_parser = metadata_version, conflicts_with_all = ["metadata", "feature"])]
     release_version: Option<MetadataVersion>,
     /// Only checks whether the levels could be changed.
@@ -48,8 +48,8 @@ pub struct ChangeArgs {
     dry_run: bool,
 }
 
-/// The levels of new clusters, each with the metadata version since which they have it. `kraft.version` is missing,
-/// because it also depends on the configurations of the voters.
+/// The default feature levels, each with the first metadata version that uses it. `kraft.version` is omitted because it
+/// also depends on how the voters are configured.
 const RELEASES: &[(&str, i16, MetadataVersion)] = &[
     ("group.version", 1, MetadataVersion(22)),
     ("transaction.version", 2, MetadataVersion(24)),
@@ -140,7 +140,7 @@ async fn change(cluster: &mut Cluster, args: &ChangeArgs, kind: UpgradeType) -> 
         .with_feature_updates(levels.iter().map(update).collect())
         .with_validate_only(args.dry_run);
     let response = cluster.call(&request).await?;
-    // All levels change, or none.
+    // The update is atomic, so the top-level error applies to all features.
     error::check(response.error_code, response.error_message.as_deref())?;
     let mut changes = Changes::new(args.dry_run);
     for (name, level) in &levels {
@@ -167,7 +167,7 @@ fn levels(args: &ChangeArgs) -> Result<Vec<(String, i16)>, ToolError> {
     Ok(levels)
 }
 
-/// Returns the level for people: metadata versions have names.
+/// Formats a feature level; metadata versions are shown by name.
 fn level_name(feature: &str, level: i16) -> String {
     match feature {
         MetadataVersion::FEATURE => MetadataVersion(level).to_string(),
@@ -175,7 +175,8 @@ fn level_name(feature: &str, level: i16) -> String {
     }
 }
 
-/// Parses a metadata version: its name, or the release whose last version it is (`MetadataVersion.fromVersionString`).
+/// Parses a metadata version such as `4.1-IV0`. A release such as `4.1` means its latest metadata version
+/// (`MetadataVersion.fromVersionString`).
 fn metadata_version(text: &str) -> Result<MetadataVersion, String> {
     let supported = Feature::named(MetadataVersion::FEATURE).ok_or("metadata.version is not supported")?;
     let is_meant = |version: &MetadataVersion| {

@@ -21,7 +21,7 @@ use problem::problem;
 /// The options of `ottla cluster health`.
 #[derive(Debug, clap::Args)]
 pub struct HealthArgs {
-    /// The share of a disk in percent above which it is a problem.
+    /// Reports disks whose usage exceeds this percentage.
     #[arg(long, value_name = "PERCENT", default_value_t = 90, value_parser = clap::value_parser!(u8).range(1..=100))]
     max_disk_usage: u8,
 }
@@ -39,7 +39,7 @@ pub struct Health {
     pub problems: Vec<Problem>,
 }
 
-/// A voter that has not copied the latest metadata for so long is a problem, in milliseconds.
+/// A voter is reported once it has not been caught up for this long, in milliseconds.
 const MAX_VOTER_LAG_MS: i64 = 10_000;
 
 pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, ToolError> {
@@ -51,7 +51,7 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
     Ok(Report::new(text, &health).failed_if(!health.is_healthy))
 }
 
-/// Finds the problems of a cluster. A disk that is filled above `max_disk_usage` percent is one.
+/// Finds the problems of a cluster, including disks that are more than `max_disk_usage` percent full.
 ///
 /// # Errors
 /// The broker does not respond, or the client may not describe the cluster.

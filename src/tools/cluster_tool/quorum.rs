@@ -25,18 +25,18 @@ pub struct Quorum {
     pub nodes: Vec<QuorumNode>,
 }
 
-/// A node that copies the metadata log.
+/// A node that replicates the metadata log.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct QuorumNode {
     /// The node id.
     pub id: i32,
     /// The role.
     pub role: Role,
-    /// The end of its copy; -1 if it is unknown.
+    /// The log end offset; -1 if it is unknown.
     pub log_end_offset: i64,
     /// The number of records that it lacks.
     pub lag: i64,
-    /// The time since it last had all records, in milliseconds. Unknown if it never had.
+    /// The time since the node was last caught up, in milliseconds. Unknown if it never was.
     pub lag_ms: Option<i64>,
 }
 

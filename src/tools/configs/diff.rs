@@ -15,7 +15,7 @@ use crate::report::{Report, Table};
 /// The output of `ottla config diff`.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ConfigDiff {
-    /// The resources with the values: two, or one and `default`.
+    /// The two sides of the comparison: two resources, or one resource and `default`.
     sides: [String; 2],
     differences: Vec<Difference>,
 }
@@ -41,7 +41,7 @@ pub struct ComparedConfig {
     pub source: &'static str,
     /// True if it has not been set.
     pub is_default: bool,
-    /// True if only a restart with another `server.properties` changes it.
+    /// True if changing it requires editing `server.properties` and restarting.
     pub is_read_only: bool,
     /// True if the value is secret.
     pub is_sensitive: bool,
@@ -109,7 +109,8 @@ fn value(config: &DescribeConfigsResourceResult) -> Option<String> {
     config.value.as_ref().map(|value| value.to_string())
 }
 
-/// Returns the default of a key. The response lacks it if it comes from a broker's key in another unit.
+/// Returns the default of a key. Falls back to the built-in default, because the response omits defaults that derive
+/// from a broker key with a different unit.
 fn default(kind: ResourceType, config: &DescribeConfigsResourceResult) -> Option<String> {
     if let Some(synonym) = config.synonyms.iter().find(|synonym| synonym.source == DEFAULT_CONFIG) {
         return synonym.value.as_ref().map(|value| value.to_string());

@@ -23,7 +23,7 @@ pub type Configs = BTreeMap<String, String>;
 pub enum ResourceType {
     /// A topic.
     Topic = 2,
-    /// A broker, or the defaults of all if the name is empty.
+    /// A broker, or the cluster-wide broker defaults if the name is empty.
     Broker = 4,
     /// The log levels of a broker.
     BrokerLogger = 8,
@@ -53,7 +53,7 @@ impl Resource {
         Self { kind: ResourceType::Broker, name: id.to_string() }
     }
 
-    /// Returns the broker that must get the requests about this resource, if it is not any.
+    /// Returns the broker that must handle requests for this resource; `None` if any broker can.
     fn broker_id(&self) -> Result<Option<i32>, ToolError> {
         match self.kind {
             ResourceType::Broker | ResourceType::BrokerLogger if !self.name.is_empty() => {
@@ -133,7 +133,7 @@ pub async fn describe(
     Ok(described.into_iter().map(|configs| configs.into_iter().filter_map(value).collect()).collect())
 }
 
-/// Sets values, or removes them if they are `None`. All change, or none.
+/// Sets values, or removes them if they are `None`. The update is atomic.
 ///
 /// # Errors
 /// A key or value is invalid, or the client may not alter the resource.

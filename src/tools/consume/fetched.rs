@@ -69,9 +69,9 @@ pub fn damaged(partition: &TopicPartition, error: BatchError) -> ToolError {
 /// The aborted transactions of a partition.
 #[derive(Debug)]
 struct AbortedTransactions {
-    /// Those that have not begun, the lowest offset last.
+    /// The aborted transactions that have not been reached yet, by descending first offset.
     pending: Vec<AbortedTransaction>,
-    /// The producers of those that have begun.
+    /// The producers that are inside an aborted transaction at the current offset.
     producers: BTreeSet<ProducerId>,
 }
 

@@ -22,9 +22,9 @@ use crate::protocol::topic_name;
 
 /// Time that a leader waits for new records, in milliseconds.
 const MAX_WAIT_MS: i32 = 500;
-/// The size of a response, unless its first batch is larger.
+/// The maximum size of a response. The first batch may exceed it.
 const MAX_BYTES: i32 = 16 << 20;
-/// The default share of one partition in a response.
+/// The default fetch size per partition.
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
 /// Time without any response before the command fails.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
@@ -33,7 +33,7 @@ const RETRY_TIMEOUT_MS: u64 = 120_000;
 pub struct Fetcher {
     cluster: Cluster,
     is_read_committed: bool,
-    /// The share of one partition in a response, in bytes.
+    /// The fetch size per partition, in bytes.
     max_partition_bytes: i32,
     /// The partitions that have not reached their end.
     partitions: BTreeMap<TopicPartition, Partition>,
@@ -45,9 +45,9 @@ pub struct Fetcher {
     tasks: JoinSet<Event>,
     /// True if the leaders must be looked up before the next request.
     is_stale: bool,
-    /// Since when no leader has responded without an error.
+    /// The start of the current run of failed fetches.
     failing_since: Option<Instant>,
-    /// The position at which a partition continues that ends before the present one.
+    /// The position to reset to when the fetch offset is beyond the end of a partition.
     restart: Position,
 }
 
@@ -98,7 +98,7 @@ impl Fetcher {
         }
     }
 
-    /// Limits the share of one partition in a response (`max.partition.fetch.bytes`). Its first batch may be larger.
+    /// Sets the fetch size per partition (`max.partition.fetch.bytes`). The first batch may exceed it.
     pub fn with_max_partition_bytes(self, max_partition_bytes: i32) -> Self {
         Self { max_partition_bytes, ..self }
     }
@@ -123,8 +123,8 @@ impl Fetcher {
         self.partitions.iter().map(|(key, partition)| (key.clone(), partition.next_offset)).collect()
     }
 
-    /// Continues with these partitions and offsets, without an end. Responses to earlier requests are ignored, also those
-    /// of a call of [`Fetcher::next`] that was cancelled.
+    /// Replaces the partitions and their fetch offsets, with no end offset. Responses to in-flight requests are
+    /// ignored, including those of a cancelled [`Fetcher::next`].
     pub fn seek(&mut self, positions: &BTreeMap<TopicPartition, i64>) {
         let partition = |(key, offset): (&TopicPartition, &i64)| {
             (key.clone(), Partition { next_offset: *offset, end_offset: None })
@@ -162,7 +162,7 @@ impl Fetcher {
                 Vec::new()
             }
         };
-        // The leader reads the next records while these are printed.
+        // Prefetch, so that the leader reads the next records while these are printed.
         self.send().await?;
         for fetched in fetched {
             fetched.visit(&mut visit)?;
@@ -281,7 +281,7 @@ impl Fetcher {
                     Err(error) => return Err(damaged(&key, error)),
                 }
             }
-            // Compaction may have deleted the last records before the end.
+            // Skip to the end after an empty response: compaction may have removed the remaining records.
             let visible = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
             if is_empty && partition.end_offset.is_some_and(|end| end <= visible) {
                 partition.next_offset = visible;
@@ -301,13 +301,14 @@ impl Fetcher {
         by_id.map_or_else(|| topic.topic.as_str().into(), |(name, _)| name.clone())
     }
 
-    /// Continues elsewhere if a partition ends before its position: the topic was created again, or lost records with its
-    /// leader. Without this call it continues at the end.
+    /// Sets the position to reset to when the fetch offset is beyond the end of a partition: the topic was recreated,
+    /// or the log was truncated after a leader change. The default is the end of the partition.
     pub fn set_restart(&mut self, position: Position) {
         self.restart = position;
     }
 
-    /// Continues with the nearest record if the next ones were deleted, and at [`Fetcher::set_restart`] if there are none.
+    /// Resets an out-of-range offset: to the log start offset if it is too low, and to the position from
+    /// [`Fetcher::set_restart`] if it is too high.
     async fn reset(&mut self, key: &TopicPartition) -> Result<(), ToolError> {
         let mut bounds = Vec::new();
         for timestamp in [EARLIEST, LATEST] {
@@ -332,10 +333,10 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Looks up the leaders before the next request.
+    /// Schedules a retry, with a metadata refresh before the next request.
     ///
     /// # Errors
-    /// That of the last attempt, if it is permanent or the time is over.
+    /// Returns `error` if it is not retriable or the retry timeout has expired.
     fn retry(&mut self, error: ToolError) -> Result<(), ToolError> {
         let since = *self.failing_since.get_or_insert_with(monotonic);
         if !error.is_transient() || since.elapsed_ms() > RETRY_TIMEOUT_MS {

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::escapes::unescape;
 
-/// A record with its place.
+/// A record with its topic, partition and offset.
 #[derive(Clone, Copy, Debug)]
 pub struct ConsumedRecord<'a> {
     pub topic: &'a str,
@@ -103,7 +103,7 @@ impl std::str::FromStr for Format {
                 Some('k') => Part::Key,
                 Some('v') => Part::Value,
                 Some('h') => Part::Headers,
-                // %% is a percent sign: the text after it has its own piece.
+                // An empty piece means `%%`, a literal percent sign. The next piece is plain text.
                 None => {
                     parts.push(Part::Literal(Bytes::from_static(b"%")));
                     parts.push(Part::Literal(unescape(pieces.next().ok_or("a % at the end has no meaning")?)?));
@@ -124,7 +124,7 @@ impl Format {
         let parts = match self {
             Self::Text(parts) => parts,
             Self::Json => {
-                // A record always serializes: its maps have names as keys.
+                // Serialization cannot fail: all map keys are strings.
                 out.extend(serde_json::to_vec(&json(&record)).unwrap_or_default());
                 return out.push(b'\n');
             }

@@ -1,7 +1,7 @@
 //! `ottla consume --group`: reads as a member of a group (KIP-848, `AsyncKafkaConsumer`).
 //!
-//! Offsets are committed after their records were printed, and before partitions are given away. So no record is left out;
-//! after a crash the last ones are printed again.
+//! Offsets are committed after their records are printed, and before partitions are revoked. Delivery is at least once:
+//! after a crash, the last records are printed again.
 
 mod member;
 mod membership;
@@ -26,7 +26,7 @@ pub use membership::Membership;
 
 /// Time between commits, in milliseconds (`auto.commit.interval.ms`).
 const COMMIT_INTERVAL_MS: u64 = 5_000;
-/// The time after which a command gives up that cannot read the offsets of new partitions.
+/// The retry timeout for looking up the start offsets of newly assigned partitions.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 
 /// A consumer in a group.
@@ -62,8 +62,8 @@ impl GroupConsumer {
         }
     }
 
-    /// Prints records until there are `left` of them, the reader has enough, or a signal asks for the end. Then commits and
-    /// leaves the group. A second signal does not wait for that.
+    /// Prints records until `left` have been printed, stdout is closed, or a signal arrives. Then commits and leaves
+    /// the group. A second signal exits without waiting for either.
     ///
     /// # Errors
     /// The group or a partition cannot be read, or the last offsets cannot be committed.
@@ -107,7 +107,8 @@ impl GroupConsumer {
                 return Ok(());
             }
             out.clear();
-            // Beside the records there may be markers. If there were too many records, the others were not printed.
+            // Use the fetcher's positions, which also skip transaction markers. But at the record limit some fetched
+            // records may be unprinted, so advance only past the printed ones.
             if left > 0 {
                 self.positions = self.fetcher.positions()
             } else {
@@ -120,7 +121,7 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// Gives partitions away and takes others, as the coordinator asks.
+    /// Applies a new assignment: commits, drops the revoked partitions, and starts fetching the added ones.
     async fn reconcile(&mut self, assignment: Assignment) -> Result<(), ToolError> {
         if assignment.term == self.term {
             self.commit().await?;
@@ -148,7 +149,8 @@ impl GroupConsumer {
         }
         self.fetcher.seek(&self.positions);
         self.member.own(assignment).await?;
-        // A crash must not lose the start positions at the end of partitions: records may follow.
+        // Commit the start positions now. Otherwise a restart after a crash would resolve `latest` again, and skip the
+        // records written in between.
         self.commit().await
     }
 

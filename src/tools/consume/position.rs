@@ -10,7 +10,7 @@ use crate::error::ToolError;
 use crate::leaders::{self, EARLIEST, LATEST, Results};
 use crate::time::{parse_datetime, parse_duration};
 
-/// A position that means something in each partition.
+/// A position that resolves to an offset in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
     /// The first record.
@@ -23,7 +23,7 @@ pub enum Position {
     BeforeEnd(i64),
     /// The first record at or after a time, in milliseconds since the Unix epoch.
     Time(i64),
-    /// The first record of the last milliseconds.
+    /// The first record that is at most this many milliseconds old.
     Ago(i64),
 }
 
@@ -51,7 +51,7 @@ impl std::str::FromStr for Position {
 }
 
 impl Position {
-    /// Returns the offset in each partition, from its first record to its end.
+    /// Resolves the position to an offset in each partition, clamped to the partition's start and end offsets.
     ///
     /// # Errors
     /// A partition has no leader, or the client may not read it.

@@ -15,7 +15,7 @@ use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::leaders::{self, TopicPartitions};
 
-/// The number of offsets of each partition that a search with a condition reads at first.
+/// The size of the first window of a filtered search, in offsets per partition.
 const FIRST_WINDOW: i64 = 10_000;
 
 /// The conditions and limits of a search.
@@ -31,9 +31,9 @@ pub struct Search {
     pub text: Option<Vec<u8>>,
     /// The largest number of records to return.
     pub limit: usize,
-    /// The number of bytes that are returned of each key, value and header.
+    /// Each returned key, value and header is truncated to this many bytes.
     pub max_field_bytes: usize,
-    /// The number of headers that are returned of each record.
+    /// The maximum number of headers returned per record.
     pub max_headers: usize,
     /// The search ends after this time, even if it has not found enough.
     pub timeout: Duration,
@@ -48,7 +48,7 @@ pub struct Found {
     pub searched: u64,
     /// True if there are no older records that could match.
     pub is_complete: bool,
-    /// The offset before which a search of one partition continues.
+    /// For a search of a single partition, the `before` offset of the next page.
     pub continues_before: Option<i64>,
 }
 
@@ -107,7 +107,7 @@ pub async fn search(mut cluster: Cluster, search: &Search) -> Result<Found, Tool
         };
         let from: BTreeMap<TopicPartition, i64> = ends.iter().map(start).collect();
         let mut fetcher = Fetcher::new(cluster, from.clone(), Some(ends.clone()), false);
-        // Read forwards: until its end, it is unknown which records are the newest.
+        // A window is read oldest first, so its matches count only once the whole window has been read.
         let mut in_window = BTreeMap::new();
         let mut visit = |record: ConsumedRecord<'_>| {
             found.searched += 1;

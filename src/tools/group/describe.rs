@@ -21,10 +21,10 @@ use crate::report::{Report, Table};
 /// The options of `ottla group describe`.
 #[derive(Debug, clap::Args)]
 pub struct DescribeArgs {
-    /// The names of the groups; all if there is none.
+    /// The names of the groups; all groups by default.
     #[arg(value_name = "GROUP", add = completion::groups())]
     groups: Vec<String>,
-    /// Shows also why each group rebalanced lately. Apache Kafka's coordinators do not know it.
+    /// Also shows the reasons for recent rebalances. Not available with Apache Kafka brokers.
     #[arg(long)]
     events: bool,
 }
@@ -123,7 +123,7 @@ async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<Des
     let (assignor, members) = match group.r#type.as_str() {
         "classic" => classic_members(cluster, coordinator, &group.name).await?,
         "consumer" => consumer_members(cluster, coordinator, &group.name).await?,
-        // Share and streams groups have APIs of their own. Their offsets are not committed ones.
+        // Share and streams groups have their own describe APIs, which are not called here.
         _ => (String::new(), Vec::new()),
     };
     let committed = offsets::committed(cluster, &group.name).await?;

@@ -1,4 +1,4 @@
-//! The history of a group: why it rebalanced. Only Ottla's coordinators know it.
+//! The rebalance history of a group. Only Ottla's coordinators record it.
 
 use kafka_protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId};
 use schemars::JsonSchema;

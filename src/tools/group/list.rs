@@ -35,7 +35,7 @@ pub struct ListedGroup {
     pub r#type: String,
     /// Kafka's name of the state, such as `Stable`.
     pub state: String,
-    /// The protocol type of its members: `consumer` for those of consumers, empty if there has been none.
+    /// The protocol type, such as `consumer`; empty if the group has never had a member.
     pub protocol: String,
     /// The node id of the coordinator.
     #[serde(skip)]
@@ -64,7 +64,7 @@ pub async fn groups(cluster: &mut Cluster) -> Result<Vec<ListedGroup>, ToolError
         error::check(response.error_code, Some(&format!("broker {broker}")))?;
         groups.extend(response.groups.into_iter().map(|group| ListedGroup {
             name: group.group_id.to_string(),
-            // Brokers before Kafka 3.8 have no other type, and do not report it.
+            // Brokers before Kafka 3.8 do not report a group type: all their groups are classic.
             r#type: if group.group_type.is_empty() { "classic".to_owned() } else { group.group_type.to_lowercase() },
             state: group.group_state.to_string(),
             protocol: group.protocol_type.to_string(),

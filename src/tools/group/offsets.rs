@@ -57,10 +57,10 @@ async fn fetch(
     response.groups.into_iter().next().map_or_else(|| Ok(BTreeMap::new()), offsets_of)
 }
 
-/// Returns the committed offsets in the part of a response for one group.
+/// Returns the committed offsets in one group's entry of an OffsetFetch response.
 ///
 /// # Errors
-/// The part has an error code.
+/// The entry has an error code.
 pub fn offsets_of(group: OffsetFetchResponseGroup) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
     error::check(group.error_code, None)?;
     let mut offsets = BTreeMap::new();
@@ -101,7 +101,8 @@ pub async fn commit(
     let code = |response: &OffsetCommitResponse| {
         let first = response.topics.first().and_then(|topic| topic.partitions.first());
         let code = first.map_or(0, |partition| partition.error_code);
-        // A topic that is not known yet may be new. A member has read it, so it was deleted.
+        // An unknown topic is normally retried, since it may be new. But a member has already read from the topic, so
+        // it must have been deleted: do not retry.
         if is_member && code == ErrorCode::UnknownTopicOrPartition.code() { 0 } else { code }
     };
     let (id, epoch) = member.unwrap_or((StrBytes::default(), -1));

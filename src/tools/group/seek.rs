@@ -23,7 +23,7 @@ pub struct SeekArgs {
     /// The name of the group. It may be new.
     #[arg(add = completion::groups())]
     group: String,
-    /// Topics, or some of their partitions; all with a committed offset if there is none.
+    /// Topics, or some of their partitions; by default, all partitions with a committed offset.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     partitions: Vec<TopicPartitions>,
     #[command(flatten)]

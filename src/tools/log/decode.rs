@@ -5,7 +5,7 @@ use std::path::Path;
 use model::CLUSTER_METADATA;
 use model::batch::{Batch, ControlRecord, Record};
 
-/// The topic of a segment, as far as it decides about the format of its records.
+/// The record format of a segment, which depends on its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
     Metadata,
@@ -16,7 +16,7 @@ pub enum Content {
 }
 
 impl Content {
-    /// Returns the content of a file, by the name of its directory.
+    /// Infers the record format of a file from the name of its directory.
     pub fn of(path: &Path) -> Self {
         let dir = path.parent().and_then(Path::file_name).and_then(|name| name.to_str()).unwrap_or_default();
         match dir.rsplit_once('-').map(|(topic, _)| topic) {
@@ -27,7 +27,7 @@ impl Content {
         }
     }
 
-    /// Describes a record; `None` if it is one of a client, or cannot be decoded.
+    /// Describes a record; `None` if it is client data or cannot be decoded.
     pub fn describe(self, batch: &Batch<'_>, record: &Record<'_>) -> Option<String> {
         if batch.is_control() {
             return ControlRecord::of(record).ok().map(|control| format!("{:?}", control.kind));

@@ -69,9 +69,9 @@ pub fn verify(dir: &Path) -> Result<Report, ToolError> {
     Ok(Report::new(text, &verification).failed_if(has_problems))
 }
 
-/// Returns true if a broker has locked the log directory, or the one that the log is in.
+/// Returns true if a broker holds the lock on `dir` or on its parent.
 fn is_in_use(dir: &Path) -> bool {
     let lock = |dir: &Path| File::open_rw(dir.join(LOCK_FILE)).and_then(|file| file.try_lock_exclusive());
-    // Without a lock file, or on a read-only file system, there is no broker.
+    // An error (no lock file, or a read-only file system) is taken to mean that no broker is running.
     [Some(dir), dir.parent()].into_iter().flatten().any(|dir| lock(dir).is_ok_and(|is_free| !is_free))
 }

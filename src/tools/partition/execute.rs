@@ -27,7 +27,7 @@ pub struct ExecuteArgs {
     /// Only shows the plan.
     #[arg(long)]
     pub dry_run: bool,
-    /// Does not wait for the end. `ottla partition move --wait` does, and removes the throttle.
+    /// Returns once the moves have started. Use `ottla partition move --wait` to wait and remove the throttle.
     #[arg(long, conflicts_with = "dry_run")]
     no_wait: bool,
 }
@@ -36,7 +36,7 @@ pub struct ExecuteArgs {
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time without any response before the command fails. The moves continue.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
-/// Time until every broker knows a change.
+/// The time allowed for a metadata change to reach every broker.
 const METADATA_DELAY: Duration = Duration::from_secs(5);
 
 /// Executes a plan, as the options say.
@@ -61,7 +61,7 @@ pub async fn execute(
         state = MoveState::Started;
         if !args.no_wait {
             let waited = wait_for_all(cluster, &plan, &dir_moves, &mut errors).await;
-            // Also if this command has lost sight of the moves.
+            // Clean up the throttle even if waiting failed.
             if args.throttle.is_some() {
                 finish_throttle(cluster, &plan).await?;
             }
@@ -123,7 +123,7 @@ pub async fn alter(
     Ok(errors)
 }
 
-/// Waits until these partitions, or all if there are none, are not being moved.
+/// Waits until no partition of `plan` is being reassigned. With an empty plan, waits for all reassignments.
 pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError> {
     let mut progress = Progress::new(plan);
     let awaited: BTreeSet<Key> = plan.iter().map(key).collect();
@@ -131,7 +131,7 @@ pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError>
     loop {
         let open = match state::reassignments(cluster).await {
             Ok(open) => open,
-            // Brokers restart, and controllers are elected.
+            // Keep polling through broker restarts and controller elections.
             Err(error) if error.is_transient() => {
                 let since = *failing_since.get_or_insert_with(monotonic);
                 if since.elapsed_ms() > RETRY_TIMEOUT_MS {
@@ -153,12 +153,12 @@ pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError>
     }
 }
 
-/// Returns the partitions whose move was cancelled or replaced by another one. The broker may know the new replicas a
-/// moment later than the end of the move.
+/// Returns the partitions whose move was cancelled or superseded. The broker's metadata may show the new replicas only
+/// shortly after the move completes.
 async fn overtaken(cluster: &mut Cluster, plan: &[Move]) -> Result<BTreeMap<Key, ToolError>, ToolError> {
     let deadline = monotonic().plus(METADATA_DELAY);
     loop {
-        // All topics, because one of the plan may have been deleted.
+        // Read all topics: asking by name would fail if a topic in the plan has been deleted.
         let present = state::read(cluster, None).await?.into_iter();
         let replicas: BTreeMap<Key, Vec<i32>> =
             present.map(|it| ((it.topic.clone(), it.partition), it.replicas)).collect();

@@ -13,7 +13,7 @@ use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::protocol::{string, topic_name};
 
-/// A replica that gets another log directory.
+/// The move of a replica to another log directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirMove {
     pub topic: String,
@@ -23,7 +23,7 @@ pub struct DirMove {
     pub log_dir: String,
 }
 
-/// Time until a broker must have created a new replica, and must have started to copy one.
+/// The timeout for a broker to create a new replica, or to start copying an existing one.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

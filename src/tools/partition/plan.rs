@@ -1,4 +1,4 @@
-//! Plans the brokers of partitions, with as few moves as possible.
+//! Plans replica assignments, with as few moves as possible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,8 +35,9 @@ impl Move {
 /// The partitions that change.
 pub type Plan = Vec<Move>;
 
-/// Plans replicas for `partitions`. Those on the brokers in `drained` move to the `brokers` with the fewest replicas of
-/// `counted`, in another rack than the remaining ones if possible. All others stay, also on brokers that do not run.
+/// Plans replicas for `partitions`. Each replica on a `drained` broker moves to the least loaded of `brokers`,
+/// preferably in a rack that the partition does not use yet. Load is the number of replicas in `counted`. All other
+/// replicas stay where they are, even on brokers that are down.
 ///
 /// # Errors
 /// There are fewer brokers than replicas.
@@ -60,7 +61,7 @@ pub fn relocate(
             let name = partition.name();
             return Err(format!("{name} needs {count} brokers for its replicas, but there are {usable}"));
         }
-        // Replicas on drained brokers go first, then those on brokers that do not run, and the preferred leader last.
+        // Remove excess replicas: first on drained brokers, then on brokers that are down, the preferred leader last.
         while to.len() > count {
             let excess = to.iter().rposition(|id| drained.contains(id));
             let excess = excess.or_else(|| to.iter().rposition(|id| !brokers.contains_key(id)));
@@ -107,7 +108,7 @@ pub fn spread(
     Ok(plan)
 }
 
-/// Moves replicas from brokers that have at least two more than another one, as long as there are any.
+/// Balances replica counts: keeps moving replicas to brokers that have at least two fewer than the source.
 fn even_out(plan: &mut Plan, brokers: &Brokers) {
     let mut load: BTreeMap<i32, usize> = brokers.keys().map(|id| (*id, 0)).collect();
     for id in plan.iter().flat_map(|planned| &planned.to) {
@@ -137,14 +138,14 @@ fn even_out(plan: &mut Plan, brokers: &Brokers) {
     }
 }
 
-/// Returns the broker for a new replica beside `replicas`, instead of `old`.
+/// Picks the broker for a replica that joins `replicas` or replaces `old`: by rack diversity, then by load.
 fn best(replicas: &[i32], old: Option<i32>, brokers: &Brokers, load: &BTreeMap<i32, usize>) -> Option<i32> {
     let others: Vec<i32> = replicas.iter().filter(|id| Some(**id) != old).copied().collect();
     let free = brokers.keys().filter(|id| !replicas.contains(id));
     free.min_by_key(|id| (usize::MAX - racks(&others, brokers, **id), load.get(id).copied(), **id)).copied()
 }
 
-/// Returns the number of racks with a replica, if `new` has one too.
+/// Returns the number of distinct racks among `replicas` and `new`.
 fn racks(replicas: &[i32], brokers: &Brokers, new: i32) -> usize {
     let rack = |id: &i32| brokers.get(id).and_then(Option::as_deref);
     replicas.iter().chain([&new]).filter_map(rack).collect::<BTreeSet<_>>().len()

@@ -56,7 +56,7 @@ pub async fn percent_copied(cluster: &mut Cluster, partitions: &[&PartitionState
     moves.iter().map(percent).collect()
 }
 
-/// Returns the sizes of the replicas in a plan, as far as the brokers respond.
+/// Returns the sizes of the replicas in a plan, skipping brokers that do not respond.
 async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for planned in plan {
@@ -80,7 +80,7 @@ async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
     sizes
 }
 
-/// Returns the bytes of new replicas, and the bytes that they will have.
+/// Returns the bytes copied to new replicas so far, and the total to copy.
 fn copied(plan: &[Move], sizes: &Sizes) -> (i64, i64) {
     let size = |planned: &Move, id: &i32| {
         sizes.get(&(*id, planned.topic.clone(), planned.partition)).copied().unwrap_or_default()

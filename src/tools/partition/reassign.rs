@@ -29,10 +29,10 @@ pub struct MoveArgs {
     /// Changes the number of replicas.
     #[arg(long, value_name = "NUMBER", requires = "topic", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
-    /// The new replicas in a file of Kafka's tool.
+    /// A file with the new assignment, in the format of `kafka-reassign-partitions`.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "broker_list", "replication_factor"])]
     reassignment_json_file: Option<PathBuf>,
-    /// Cancels moves: those of the topics or of the file, or all.
+    /// Cancels the moves of the given topics or file; by default, all moves.
     #[arg(long, conflicts_with_all = ["broker_list", "replication_factor", "wait"])]
     cancel: bool,
     /// Starts no move, but waits for those in progress, and then removes all throttles.

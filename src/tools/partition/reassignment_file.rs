@@ -30,7 +30,7 @@ struct Assignment {
 }
 
 impl ReassignmentFile {
-    /// Returns the content of a file with one side of a plan.
+    /// Builds a file from a plan. `side` selects the old or the new replicas of each move.
     pub fn new<'a>(plan: &'a [Move], side: impl Fn(&'a Move) -> &'a [i32]) -> Self {
         let assignment = |planned: &'a Move| Assignment {
             topic: planned.topic.clone(),
@@ -76,7 +76,7 @@ impl ReassignmentFile {
         self.partitions.iter().map(|it| it.topic.clone()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Returns the replicas with a log directory.
+    /// Returns a move for each replica for which the file names a log directory.
     pub fn dir_moves(&self) -> Vec<DirMove> {
         let of = |it: &Assignment| -> Vec<DirMove> {
             let dirs = it.replicas.iter().zip(&it.log_dirs).filter(|(_, dir)| *dir != "any");

@@ -23,7 +23,7 @@ pub struct PartitionState {
     pub leader: Option<i32>,
     /// The brokers with a replica, the preferred leader first.
     pub replicas: Vec<i32>,
-    /// Sorted: the order has no meaning.
+    /// The in-sync replicas, sorted by node id.
     pub isr: Vec<i32>,
     /// The replicas that a reassignment adds.
     #[serde(skip_serializing_if = "Vec::is_empty")]

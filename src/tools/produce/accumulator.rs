@@ -9,7 +9,7 @@ use model::{ProducerEpoch, ProducerId, Sequence, Timestamp};
 use super::lines::NewRecord;
 use super::partitioner::partition_for_key;
 
-/// Bytes that a record takes at most beside key, value and headers.
+/// The maximum size of a record excluding key, value and headers, in bytes.
 const RECORD_OVERHEAD: usize = 32;
 
 /// The batches of all partitions. Call [`Accumulator::append`] for each record, [`Accumulator::take`] when the leader of a
@@ -123,7 +123,7 @@ impl Accumulator {
         Ok(batch)
     }
 
-    /// Returns a batch that was not written. It is the next one again.
+    /// Re-enqueues a failed batch at the front of its partition's queue.
     pub fn put_back(&mut self, partition: i32, batch: ReadyBatch) {
         let at = usize::try_from(partition).unwrap_or(usize::MAX);
         if let Some(partition) = self.partitions.get_mut(at) {
@@ -131,7 +131,7 @@ impl Accumulator {
         }
     }
 
-    /// Returns the size of all batches, without the compression of those that are not full.
+    /// Returns the total size of all batches. Open batches count with their uncompressed size.
     pub fn buffered(&self) -> usize {
         self.partitions.iter().map(Partition::buffered).sum()
     }

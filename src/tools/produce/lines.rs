@@ -38,8 +38,8 @@ impl LineReader {
         }
     }
 
-    /// Calls `visit` for the record of each complete line. No bytes are the end of the input, where a line needs no line
-    /// break.
+    /// Calls `visit` for the record of each complete line. An empty `input` means end of file, and flushes a last line
+    /// that has no line break.
     ///
     /// # Errors
     /// A line has no separator. The records before it were visited.

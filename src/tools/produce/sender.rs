@@ -20,11 +20,11 @@ use crate::cluster::{self, Cluster, RETRY_INTERVAL, TIMEOUT_MS};
 use crate::error::{self, ToolError};
 use crate::protocol::topic_name;
 
-/// Reading pauses while more bytes are buffered.
+/// Reading pauses while more than this many bytes are buffered.
 const MAX_BUFFERED: usize = 64 << 20;
-/// A request gets no further batch beyond this size.
+/// No more batches are added to a request once it exceeds this size.
 const MAX_REQUEST: usize = 8 << 20;
-/// Time for which batches are sent again before the command fails (`delivery.timeout.ms`).
+/// The time for which batches are retried before the command fails (`delivery.timeout.ms`).
 const DELIVERY_TIMEOUT_MS: u64 = 120_000;
 /// Time limit for the creation of the topic.
 const TOPIC_TIMEOUT_MS: u64 = 10_000;
@@ -44,13 +44,13 @@ pub struct Sender {
     /// The partitions with a batch in flight, perhaps to a former leader.
     in_flight: BTreeSet<i32>,
     tasks: JoinSet<Event>,
-    /// Since when no batch could be written.
+    /// The start of the current run of failed sends.
     failing_since: Option<Instant>,
     is_retry_scheduled: bool,
     written: BTreeMap<i32, ProducedPartition>,
 }
 
-/// The end of a task.
+/// The result of a background task.
 enum Event {
     /// Input was read.
     Read(Source, io::Result<Vec<u8>>),
@@ -155,7 +155,7 @@ impl Sender {
         Ok(read)
     }
 
-    /// Sends the next batches to all leaders that are idle. Pauses before another attempt.
+    /// Sends the next batches to all idle leaders. Does nothing during a retry backoff.
     async fn send(&mut self) -> Result<(), ToolError> {
         if self.is_retry_scheduled {
             return Ok(());
@@ -208,7 +208,7 @@ impl Sender {
         ProduceRequest::default().with_acks(self.acks).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![topic])
     }
 
-    /// Counts the written batches of a request, and schedules the others again.
+    /// Counts the acknowledged batches of a request, and re-enqueues the others for a retry.
     fn handle(
         &mut self,
         leader: i32,
@@ -221,7 +221,7 @@ impl Sender {
             Ok(response) => {
                 self.idle.insert(leader, connection);
                 for result in response.responses.into_iter().flat_map(|topic| topic.partition_responses) {
-                    // A batch that is sent again may have been written the first time.
+                    // A duplicate counts as success: an earlier attempt already wrote the batch.
                     if result.error_code != 0 && result.error_code != ErrorCode::DuplicateSequenceNumber.code() {
                         let message = result.error_message.as_deref();
                         outcome =
@@ -243,7 +243,7 @@ impl Sender {
     /// Schedules another attempt.
     ///
     /// # Errors
-    /// That of the last attempt, if it is permanent or the time is over.
+    /// Returns `error` if it is not retriable or the delivery timeout has expired.
     fn retry(&mut self, error: ToolError) -> Result<(), ToolError> {
         let since = *self.failing_since.get_or_insert_with(monotonic);
         if !error.is_transient() || since.elapsed_ms() > DELIVERY_TIMEOUT_MS {

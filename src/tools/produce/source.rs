@@ -33,7 +33,7 @@ impl Source {
         }
     }
 
-    /// Waits for bytes and returns those that are there; none at the end. Blocks its thread.
+    /// Blocks until input is available and returns it; empty at end of file.
     ///
     /// # Errors
     /// The input cannot be read.

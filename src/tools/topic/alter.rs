@@ -29,13 +29,13 @@ pub struct AlterArgs {
     /// The names of the topics.
     #[arg(required = true, value_name = "TOPIC", add = completion::topics())]
     topics: Vec<String>,
-    /// The new number of partitions. Keys may then belong to other partitions than before.
+    /// The new number of partitions. Existing keys may then map to different partitions.
     #[arg(long, short)]
     partitions: Option<i32>,
     /// A configuration to set; may be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = options::key_value)]
     config: Vec<(String, String)>,
-    /// A configuration to return to the default; may be repeated.
+    /// A configuration to reset to its default; may be repeated.
     #[arg(long, value_name = "KEY")]
     delete_config: Vec<String>,
     /// Only checks whether the topics could be altered.

@@ -28,13 +28,13 @@ const DEFAULT_CONFIG: i8 = 5;
 /// The options of `ottla topic describe`.
 #[derive(Debug, clap::Args)]
 pub struct DescribeArgs {
-    /// The names of the topics; all if there is none, the internal ones only with `--problems`.
+    /// The names of the topics. The default is all topics, including internal ones only with `--problems`.
     #[arg(value_name = "TOPIC", add = completion::topics())]
     topics: Vec<String>,
     /// Shows only partitions without a leader, or with replicas that are not in sync.
     #[arg(long)]
     problems: bool,
-    /// Shows also the clients that write to each topic, and how much. Apache Kafka's brokers do not know them.
+    /// Also shows the clients that write to each topic, and their rates. Not available with Apache Kafka brokers.
     #[arg(long)]
     producers: bool,
 }
@@ -56,7 +56,7 @@ pub struct DescribedTopic {
     pub configs: BTreeMap<String, Option<String>>,
     /// The partitions, sorted.
     pub partitions: Vec<DescribedPartition>,
-    /// The clients that write to it, the largest first; only with `--producers`.
+    /// The clients that write to the topic, the busiest first; only with `--producers`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub producers: Vec<TopicProducer>,
 }
@@ -82,7 +82,7 @@ pub struct DescribedPartition {
 
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
     let mut topics = leaders::topics(cluster, &args.topics).await?;
-    // Internal topics have problems too.
+    // Internal topics are hidden unless they are named or `--problems` is given.
     topics.retain(|topic| args.problems || !args.topics.is_empty() || !topic.is_internal);
     if args.problems {
         topics.iter_mut().for_each(|topic| topic.partitions.retain(has_problem));

@@ -34,12 +34,12 @@ pub struct TopicProducer {
     pub last_write_ms: i64,
 }
 
-/// Returns the clients that write to a topic, the largest first; none if Apache Kafka's brokers lead it.
+/// Returns the clients that write to a topic, the busiest first. Apache Kafka brokers report none.
 ///
 /// # Errors
 /// The client may not read the topic.
 pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<Vec<TopicProducer>, ToolError> {
-    // Each leader responds for all of its partitions.
+    // Ask for one partition per leader: the response covers all partitions of the topic on that broker.
     let leaders = topic.partitions.iter().filter_map(|it| Some((it.leader?, it.partition)));
     let partitions = leaders.collect::<BTreeMap<i32, i32>>().into_values();
     let partitions = partitions.map(|partition| TopicPartition::new(topic.name.as_str(), partition));

@@ -63,7 +63,7 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
     };
     let mut changes = Changes::new(args.dry_run);
     if args.dry_run {
-        // Arguments were checked already.
+        // Only partitions from a file need checking: `leaders::select` has checked those on the command line.
         let missing = if args.offset_json_file.is_some() { missing(cluster, &offsets).await? } else { BTreeSet::new() };
         for partition in offsets.keys() {
             let code = if missing.contains(partition) { ErrorCode::UnknownTopicOrPartition.code() } else { 0 };

@@ -65,7 +65,7 @@ pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, To
             producer_epoch: ProducerEpoch(producer.producer_epoch as i16),
             transaction_result: false,
             topics: topics.into_iter().map(topic).collect(),
-            // Before its first marker a producer has none. Then 0 is not above that of any coordinator.
+            // The coordinator epoch is unknown until the producer's first marker. Use 0, which fences no coordinator.
             coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
             ..Default::default()
         };

@@ -17,7 +17,7 @@ use crate::time::format_datetime;
 /// The options of `ottla txn blocking`.
 #[derive(Debug, clap::Args)]
 pub struct BlockingArgs {
-    /// Topics, or some of their partitions; all if there is none.
+    /// Topics, or some of their partitions; all topics by default.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     partitions: Vec<TopicPartitions>,
 }
@@ -60,7 +60,8 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
     Ok(Report::new(table.to_string(), &BlockingTransactions { transactions }))
 }
 
-/// Returns the open transactions on these partitions, or on all, the one with the most waiting records first.
+/// Returns the open transactions on these partitions, or on all partitions. Those that block the most records come
+/// first.
 ///
 /// # Errors
 /// A broker cannot be reached, or a coordinator has not loaded its transactions yet.
@@ -75,7 +76,7 @@ pub async fn blocking(
     let ends = leaders::at(&selected, LATEST);
     let stable = leaders::list_offsets(cluster, &ends, true).await?;
     let high_watermarks = leaders::list_offsets(cluster, &ends, false).await?;
-    // Partitions without a leader have neither offset.
+    // Skip leaderless partitions: they report neither a last stable offset nor a high watermark.
     let behind = stable.into_iter().filter_map(|(partition, offset)| {
         let high_watermark = *high_watermarks.get(&partition)?.as_ref().ok()?;
         (offset.ok()? < high_watermark).then_some((partition, high_watermark))

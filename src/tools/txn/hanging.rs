@@ -14,10 +14,10 @@ use crate::time::parse_duration;
 /// The options of `ottla txn hanging`.
 #[derive(Debug, clap::Args)]
 pub struct HangingArgs {
-    /// Topics, or some of their partitions; all if there is none.
+    /// Topics, or some of their partitions; all topics by default.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     partitions: Vec<TopicPartitions>,
-    /// The brokers' `transaction.max.timeout.ms`. Transactions with a younger record are left out.
+    /// The brokers' `transaction.max.timeout.ms`. Transactions that wrote a record within this time are ignored.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "15m")]
     max_transaction_timeout: i64,
 }

@@ -22,7 +22,7 @@ pub struct ListArgs {
     /// Only transactions in these states, such as Ongoing.
     #[arg(long, value_delimiter = ',')]
     state: Vec<String>,
-    /// Only transactions that have been open for longer, such as 10m.
+    /// Only transactions that have been open for longer than this duration, such as 10m.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     longer_than: Option<i64>,
 }
@@ -92,7 +92,7 @@ pub async fn all(cluster: &mut Cluster) -> Result<Vec<ListedTransaction>, ToolEr
     transactions(cluster, &ListTransactionsRequest::default().with_duration_filter(-1)).await
 }
 
-/// Returns the transactions of all coordinators that a request asks for, sorted by transactional id.
+/// Sends a request to all coordinators and returns the matching transactions, sorted by transactional id.
 ///
 /// # Errors
 /// A broker cannot be reached, or has not loaded its transactions yet.

@@ -140,8 +140,8 @@ async fn read(
     Ok(producers)
 }
 
-/// Returns the transactional ids of producers, by producer id and partition,
-/// for those on which their coordinator has a transaction open.
+/// Returns transactional ids by producer id and partition. Includes only partitions that the coordinator lists in an
+/// open transaction of that producer.
 ///
 /// # Errors
 /// A coordinator cannot be reached, or has not loaded its transactions yet.

@@ -45,7 +45,7 @@ impl PeerVersions {
     /// Decodes the response to [`PeerVersions::request`], without a length prefix.
     ///
     /// # Errors
-    /// The response is malformed, reports an error, or its correlation id is that of another request.
+    /// The response is malformed, reports an error, or has the wrong correlation id.
     pub fn decode(mut frame: Bytes, correlation_id: i32) -> Result<Self, InvalidResponse> {
         let found = frame.try_get_i32().map_err(|_| Malformed::Truncated)?;
         if found != correlation_id {
@@ -67,7 +67,7 @@ impl PeerVersions {
     /// Returns the newest version of a request that both sides support.
     ///
     /// # Errors
-    /// There is none.
+    /// The two sides have no version in common.
     pub fn choose<R: ClientRequest>(&self, request: &R) -> Result<i16, NoCommonVersion> {
         let (min, max) = (<R as Message>::VERSIONS.min, request.version());
         let common = self.ranges.get(&<R as Request>::KEY).map(|(oldest, newest)| (min.max(*oldest), max.min(*newest)));

@@ -5,10 +5,10 @@ use crate::text;
 
 use super::{Field, Kind, Malformed, Shape, Walk};
 
-/// Maximum length of a text whose length field has two bytes.
+/// Maximum length of a string with a two-byte length prefix.
 const LONGEST: usize = i16::MAX as usize;
 
-/// Returns the request with valid UTF-8 in all its text; `None` if it was valid already, or if a text becomes too long.
+/// Returns the request with all its strings made valid UTF-8; `None` if they already were, or if one becomes too long.
 pub fn replace_invalid_utf8(shape: &Shape, version: i16, body: &[u8]) -> Option<Vec<u8>> {
     let walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0 };
     let mut replacer = Replacer { walk, out: Vec::with_capacity(body.len() + 64), replacements: 0 };

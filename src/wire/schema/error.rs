@@ -6,7 +6,7 @@ pub enum DecodeError {
     /// The message has no such version.
     #[error("there is no version {0} of this message")]
     Version(i16),
-    /// The bytes end inside a field, or a length exceeds them.
+    /// The input ends inside a field, or a length exceeds the remaining input.
     #[error("the bytes end before the message does")]
     TooShort,
     /// A negative length where null is not allowed.

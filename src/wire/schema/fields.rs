@@ -27,7 +27,7 @@ pub fn write<T: Value>(
 pub struct TagsWriter<'a> {
     out: &'a mut BytesMut,
     encoding: Encoding,
-    /// Position of their count, for which one byte is reserved.
+    /// Position of the tagged field count, for which one byte is reserved.
     start: usize,
     count: u32,
     last: Option<u32>,
@@ -70,7 +70,7 @@ impl<'a> TagsWriter<'a> {
         Ok(())
     }
 
-    /// Completes them, with the unknown tagged fields.
+    /// Adds the unknown tagged fields and writes the final count.
     pub fn end(mut self, unknown: &Tags) -> Result<(), EncodeError> {
         if !self.encoding.flexible {
             return Ok(());
@@ -116,7 +116,7 @@ fn put_varint_at(out: &mut BytesMut, position: usize, value: u32) {
     out.extend_from_slice(&rest);
 }
 
-/// Decodes a field that has a position in this version; leaves others at their default.
+/// Decodes a field if it is untagged and exists in this version; otherwise leaves it at its default.
 pub fn read<T: Value>(field: &Field, value: &mut T, input: &mut Bytes, encoding: Encoding) -> Result<(), DecodeError> {
     if field.tag.is_none() && field.versions.contains(encoding.version) {
         *value = T::decode(input, encoding.of(field))?;

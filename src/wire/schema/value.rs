@@ -64,7 +64,7 @@ pub trait Value: Sized + Clone + Debug + PartialEq {
     /// Appends the encoded value to `out`.
     fn encode(&self, out: &mut BytesMut, encoding: Encoding) -> Result<(), EncodeError>;
 
-    /// Decodes a value from the front of `input`. Never panics, and announced lengths reserve no memory.
+    /// Decodes a value from the front of `input`. Never panics, and never preallocates from a length field.
     fn decode(input: &mut Bytes, encoding: Encoding) -> Result<Self, DecodeError>;
 }
 
@@ -185,7 +185,7 @@ impl<T: Value> Nullable for Vec<T> {
             return Err(DecodeError::TooShort); // Every element has at least one byte.
         }
         let inside = Encoding { nullable: false, tagged: false, ..encoding };
-        let mut elements = Vec::new(); // Grows with the decoded elements.
+        let mut elements = Vec::new(); // Not preallocated: `length` is untrusted.
         for _ in 0..length {
             elements.push(T::decode(input, inside)?);
         }

@@ -14,11 +14,11 @@ use super::ProduceError;
 use crate::node::Node;
 use crate::txn_verification::TransactionalAppend;
 
-/// The time until a partition is added again for the first time. It doubles with each attempt.
+/// Initial backoff between attempts to add a partition. It doubles with each attempt.
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 
-/// The results of the verification, by the indexes of topic and partition in the request. Partitions without
-/// transactional records have none, nor has any partition of other requests.
+/// The results of the verification, by the indexes of topic and partition in the request. Only partitions with
+/// transactional records have an entry; empty for non-transactional requests.
 #[derive(Default)]
 pub(super) struct VerifiedPartitions(BTreeMap<(usize, usize), Result<TransactionCheck, ProduceError>>);
 
@@ -32,13 +32,13 @@ impl VerifiedPartitions {
 impl Node {
     /// Verifies the partitions with transactional records.
     ///
-    /// While the coordinator still ends the previous transaction, leaders that add partitions try again for
-    /// `add.partitions.to.txn.retry.backoff.max.ms`: the client would wait for longer, and send all records again. The
-    /// end usually takes less than a millisecond, so the first attempts follow sooner than
+    /// If the coordinator is still completing the previous transaction, a leader that adds partitions retries for up to
+    /// `add.partitions.to.txn.retry.backoff.max.ms`: a client retry would take longer and resend all records.
+    /// Completion usually takes less than a millisecond, so the backoff starts below
     /// `add.partitions.to.txn.retry.backoff.ms`.
     ///
     /// # Errors
-    /// INVALID_PRODUCER_ID_MAPPING if the records are of several producers.
+    /// INVALID_PRODUCER_ID_MAPPING if the records come from several producers.
     pub(super) async fn verify_partitions(
         &self,
         context: &Context,
@@ -91,8 +91,8 @@ impl Node {
     }
 }
 
-/// Translates an error of the transaction coordinator. Older clients do not retry after all of its errors, but they do
-/// after NOT_ENOUGH_REPLICAS, without a refresh of their metadata.
+/// Translates a transaction coordinator error for a producer. Older clients treat some retriable coordinator errors as
+/// fatal, so these become NOT_ENOUGH_REPLICAS, which they retry without a metadata refresh.
 fn produce_error(context: &Context, error: ErrorCode) -> ProduceError {
     let is_retriable = match error {
         ErrorCode::NetworkException

@@ -16,7 +16,7 @@ use wire::{Context, Handle, HandlerResponse};
 
 use crate::controller::ControllerNode;
 
-/// Most hosts that are looked up for one request; further ones count as unknown.
+/// The maximum number of DNS lookups per request; any further hosts are treated as unknown.
 const MAX_LOOKUPS: usize = 100;
 
 impl Handle<AlterClientQuotasRequest> for ControllerNode {

@@ -101,7 +101,7 @@ impl ControllerNode {
         // The error of each resource, in the order of the request.
         let mut errors = Vec::with_capacity(resources.len());
         let resources = resources.into_iter().filter(|(resource, _)| {
-            // Duplicates have an error of their own.
+            // Skip authorization for duplicate resources: the controller rejects them as duplicates.
             let check = || rights.check_configs(AclOperation::AlterConfigs, resource.kind, &resource.name);
             let error = if twice.contains(resource) { None } else { check().err() };
             let is_authorized = error.is_none();

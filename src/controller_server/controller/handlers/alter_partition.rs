@@ -38,7 +38,7 @@ impl Handle<AlterPartitionRequest> for ControllerNode {
 }
 
 fn new_isr(topic_id: TopicId, partition: RequestedPartition) -> NewIsr {
-    // Only one of the two lists is set, by version; ids without broker epochs get epoch -1.
+    // The request version determines which ISR list is set. Ids without broker epochs get epoch -1.
     let unknown = partition.new_isr.into_iter().map(|id| (NodeId(id.0), BrokerEpoch(-1)));
     let known = |state: BrokerState| (NodeId(state.broker_id.0), BrokerEpoch(state.broker_epoch));
     NewIsr {

@@ -23,7 +23,7 @@ impl Handle<AlterPartitionReassignmentsRequest> for ControllerNode {
             return reject(request, &error).into();
         }
         if request.topics.is_empty() {
-            // Kafka returns its schema's defaults then.
+            // For an empty request, Kafka leaves every response field at its default.
             return AlterPartitionReassignmentsResponse::default().into();
         }
         let allow_replication_factor_change = request.allow_replication_factor_change;

@@ -36,7 +36,7 @@ impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
                     user: it.name.to_string(),
                     mechanism: it.mechanism,
                     iterations: it.iterations,
-                    // The metadata keeps the salt, but not the whole frame.
+                    // Copy the salt, so that the metadata image does not keep the whole request buffer alive.
                     salt: Bytes::copy_from_slice(&it.salt),
                     password: SaltedPassword(it.salted_password.clone()),
                 })

@@ -1,5 +1,5 @@
-//! BrokerHeartbeat 0 to 2: renews a broker's session, and takes the state that it requests (KIP-631, KIP-858,
-//! KIP-1066).
+//! BrokerHeartbeat 0 to 2: renews a broker's session, and handles its requests to be fenced, unfenced or shut down
+//! (KIP-631, KIP-858, KIP-1066).
 
 use controller::{BrokerHeartbeat, Event, Reply};
 use model::ErrorCode;

@@ -24,7 +24,7 @@ impl Handle<CreateTopicsRequest> for ControllerNode {
         let rights = self.authorization(context);
         let denied = match rights.cluster_or_resource(AclOperation::Create) {
             true => BTreeSet::new(),
-            // Clients cannot create the metadata log, which has an error of its own.
+            // Skip authorization for `__cluster_metadata`: the controller rejects that name with a different error.
             false => {
                 let names = request.topics.iter().map(|topic| topic.name.as_str());
                 rights.denied_topics(AclOperation::Create, names.filter(|name| *name != METADATA_TOPIC))

@@ -107,7 +107,7 @@ impl Handle<ExpireDelegationTokenRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Submits a change to the token with this HMAC. Returns when the token expires.
+    /// Submits a change to the token with this HMAC. Returns the token's expiry time.
     async fn change_token(
         &self,
         context: &Context,

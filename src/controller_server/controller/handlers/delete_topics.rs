@@ -37,7 +37,7 @@ impl Handle<DeleteTopicsRequest> for ControllerNode {
             topics.map(|TopicRef { name, id }| DeleteTopicResult { name, id, result: Err(error.clone()) }).collect()
         };
         let mut throttle_time = Duration::ZERO;
-        // Checked before the client's rights, as by Apache Kafka.
+        // Check `delete.topic.enable` before authorization, as Apache Kafka does.
         let results: Vec<DeleteTopicResult> = if !self.config.topics.delete_enable {
             let known = context.knows_deletion_disabled();
             let error = if known { ErrorCode::TopicDeletionDisabled } else { ErrorCode::InvalidRequest };
@@ -85,7 +85,7 @@ impl ControllerNode {
             DeleteTopicResult { name, id, result: Err(error) }
         };
         let is_deletable = |topic: &TopicRef| {
-            // Duplicates and invalid entries have errors of their own.
+            // Skip authorization for duplicate and invalid entries: the controller rejects them.
             if duplicates.contains(topic) || topic.name.is_some() != topic.id.is_zero() {
                 return true;
             }

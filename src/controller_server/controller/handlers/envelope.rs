@@ -15,8 +15,8 @@ use crate::controller::ControllerNode;
 use crate::controller::apis::{APIS, dispatch, is_forwardable};
 
 /// Tagged field of the response: the offset of the last applied metadata record. The forwarding broker responds to its
-/// client once it has published that record, so that reads after a forwarded change are never older, at whichever
-/// broker. Only Ottla's controllers send it, and only Ottla's brokers read it.
+/// client only after it has published that record, so the client's next read from that broker sees the change. Only
+/// Ottla's controllers send the field, and only Ottla's brokers read it.
 pub const APPLIED: i32 = 0x4f74;
 
 impl Handle<EnvelopeRequest> for ControllerNode {
@@ -59,7 +59,7 @@ impl ControllerNode {
         let mut outcome = self.dispatch(context, body).await.map_err(|_| ErrorCode::InvalidRequest)?;
         loop {
             match outcome {
-                // The client is throttled by its broker, not the connection between the nodes.
+                // Do not throttle the broker's connection: the forwarding broker throttles the client itself.
                 EncodedResponse::Ready(chunks) | EncodedResponse::Throttled(chunks, _) => {
                     return without_length(chunks).ok_or(ErrorCode::UnknownServerError);
                 }
@@ -101,7 +101,7 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
     four.or_else(|_| <[u8; 16]>::try_from(bytes).map(|all| IpAddr::V6(Ipv6Addr::from(all)))).ok()
 }
 
-/// Returns the response without its length field. No forwardable API has a response with bytes in a file.
+/// Returns the response without its length field. Responses of forwardable APIs never contain file slices.
 fn without_length(chunks: Vec<Chunk<FileSlice>>) -> Option<Bytes> {
     match <[Chunk<FileSlice>; 1]>::try_from(chunks) {
         Ok([Chunk::Bytes(mut frame)]) if frame.len() >= 4 => {

@@ -1,7 +1,7 @@
 //! The `uniform` assignor for members with equal subscriptions (`UniformHomogeneousAssignmentBuilder`).
 //!
-//! Members keep their partitions up to a fair quota, and the rest goes to members below theirs. Balance comes before
-//! stickiness: member sizes differ by at most one partition.
+//! Members keep their partitions up to a fair quota, and the rest go to members that are below quota. Balance comes
+//! before stickiness: partition counts differ by at most one between members.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,8 +66,8 @@ fn unassigned(spec: &GroupSpec, topics: impl Iterator<Item = TopicId>) -> Vec<(T
     taken.into_iter().flat_map(free).collect()
 }
 
-/// Returns the partitions that a member keeps, and reduces `room` by their number. Partitions above it are added to
-/// `free`.
+/// Returns the partitions that a member keeps, and subtracts their count from `room`. Partitions that do not fit are
+/// added to `free`.
 fn keep_assigned(
     member: &Subscriber,
     room: &mut i64,

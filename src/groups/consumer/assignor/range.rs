@@ -1,7 +1,7 @@
 //! The `range` assignor: each subscriber gets one contiguous range of every topic (`RangeAssignor`).
 //!
-//! Members have the same order for every topic. If all subscribe to the same topics, and these have equally many
-//! partitions, a member gets the same partition numbers of each topic and can join their records.
+//! Members have the same order for every topic. If all members subscribe to the same topics and the partition counts
+//! are equal, a member gets the same partition numbers of each topic (co-partitioning, as joins require).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

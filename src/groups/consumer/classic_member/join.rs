@@ -75,7 +75,7 @@ impl Groups {
                 None => Member::new(request.member.as_str().into()),
             },
         };
-        // The last member that used the consumer protocol has rejoined with the classic one.
+        // Downgrade the group if its last consumer-protocol member has rejoined with the classic protocol.
         let downgrade = replaced.as_ref().is_some_and(|old| {
             old.classic.is_none() && before.classic_members() + 1 == before.len() && self.allows_classic(before.len())
         });
@@ -112,7 +112,7 @@ impl Groups {
             self.downgrade(now, draft, classic_group, !classic, out);
             return Ok(joined);
         }
-        // The regular expressions are refreshed with the next heartbeat of a member that has one.
+        // Regular expressions are not refreshed here, but on a later ConsumerGroupHeartbeat.
         let id = draft.id.clone();
         self.close_draft(now, draft, out)?;
         self.timers.cancel(&id, Timer::Rejoin(updated.id.clone()));

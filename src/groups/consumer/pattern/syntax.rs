@@ -1,4 +1,4 @@
-//! Parser for RE2/J's syntax (`com.google.re2j.Parser` with the `PERL` flags), for the engine here.
+//! Parses RE2/J's syntax (`com.google.re2j.Parser` with the `PERL` flags) into the regex engine's `Hir`.
 //!
 //! Only topic names are matched, so differences in line ends, greediness and captures do not matter.
 
@@ -30,7 +30,7 @@ pub(super) mod errors {
 /// The maximum repeat count, as in RE2.
 const MAX_REPEAT: u32 = 1000;
 
-/// The maximum nesting depth, which is that of the engine's compiler.
+/// The maximum nesting depth, the same as in the regex engine's compiler.
 const MAX_DEPTH: usize = 250;
 
 type ParseResult<T> = Result<T, &'static str>;
@@ -53,7 +53,7 @@ struct Parser<'a> {
     names: BTreeSet<&'a str>,
 }
 
-/// The part of an expression between two parentheses, as far as it is parsed.
+/// The contents of one pair of parentheses, as parsed so far.
 #[derive(Default)]
 struct Level {
     alternatives: Vec<Part>,
@@ -97,7 +97,7 @@ impl<'a> Parser<'a> {
                 _ => None,
             };
             if let Some((min, max)) = repeat {
-                self.take("?"); // Laziness makes no difference.
+                self.take("?"); // Skip the lazy modifier: it does not change which names match.
                 if after_repeat {
                     return Err(errors::REPEAT_OP);
                 }
@@ -188,7 +188,7 @@ impl<'a> Parser<'a> {
 
     /// Parses a repeat count after `{`, such as `2}` or `2,3}`. Anything else is literal text.
     fn count(&mut self) -> ParseResult<Option<(u32, Option<u32>)>> {
-        // Numbers with leading zeros are no counts.
+        // A number with leading zeros is not a repeat count.
         let is_number = |text: &str| {
             text.bytes().all(|byte| byte.is_ascii_digit())
                 && !text.is_empty()

@@ -34,7 +34,7 @@ impl Data {
 }
 
 impl Node {
-    /// Returns the content after a power cut that `surviving` journal entries survive.
+    /// Returns the content after a power cut that preserves the first `surviving` journal entries.
     pub(super) fn leave(&self, surviving: usize, dice: &mut Dice) -> Vec<u8> {
         let mut content = self.synced.clone();
         let (mut shortest, mut longest, mut truncated, mut end) = (content.len(), content.len(), 0, self.since.len());
@@ -42,8 +42,8 @@ impl Node {
         for (at, (journal, data)) in self.since.iter().enumerate() {
             match data {
                 Data::Truncate(len) if *journal < surviving => (shortest, longest, truncated) = (*len, *len, at + 1),
-                // The truncation is lost, and with it the freed pages: later writes are visible only in the page that
-                // was truncated in place.
+                // The truncation is lost, so the file keeps its old pages. Later writes are visible only in the page
+                // that was partially truncated.
                 Data::Truncate(len) => {
                     (end, in_place) = (at, Some(*len / PAGE).filter(|_| len % PAGE > 0));
                     break;
@@ -62,7 +62,7 @@ impl Node {
             1 => shortest + dice.below(longest - shortest + 1),
             _ => ends[dice.below(ends.len())],
         };
-        // Each page has its content of some moment; mostly all have the latest possible.
+        // Pick the version of each page that reached the disk: the latest in half of the runs, else a random one.
         let is_whole = dice.below(2) == 0;
         let versions = (0..len.div_ceil(PAGE)).map(|page| match in_place == Some(page) {
             true => dice.below(self.since.len() + 1),

@@ -33,7 +33,7 @@ pub(super) struct Files {
     /// The number of the next file.
     next: u64,
     open: Option<File>,
-    /// Entries that are written with the next ones.
+    /// Entries that are deferred until the next write.
     deferred: Vec<Entry>,
 }
 
@@ -44,8 +44,8 @@ struct JournalFile {
     last: u64,
 }
 
-/// The order of a file among the others. Earlier versions named a file by its first entry, and by the number of files
-/// with that name; such files are older than all numbered ones.
+/// The sort key of a journal file. Earlier versions named a file by its first entry and a counter; such files sort
+/// before all numbered ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FileOrder {
     Legacy { first: u64, count: u64 },

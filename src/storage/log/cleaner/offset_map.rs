@@ -23,8 +23,8 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// Returns a table of at most `memory` bytes, filled up to `load_factor`. It is smaller if there are only `keys`
-    /// keys. It takes at least one key, so that every compaction makes progress.
+    /// Returns a table of at most `memory` bytes, filled up to `load_factor`. It is no larger than needed for `keys`
+    /// keys. It holds at least one key, so that every compaction makes progress.
     pub(super) fn new(memory: u64, load_factor: f64, keys: u64, secret: [u8; 16]) -> Self {
         let load_factor = if load_factor > 0.0 { load_factor.min(1.0) } else { 1.0 };
         let slots = (memory / ENTRY).max(1);

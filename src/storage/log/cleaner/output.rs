@@ -57,7 +57,7 @@ impl Output {
         let (len, last) = (bytes.len() as u64, batch.last_offset());
         let mut position = self.position();
         let is_far = u64::try_from(last.0 - self.current.base.0).unwrap_or(0) > MAX_POSITION;
-        // Recompressed records can be larger than before. The first batch always fits.
+        // Roll if the segment would overflow: recompression can grow records. Never roll an empty segment.
         if position > 0 && (position + len > self.max_segment_bytes || is_far) {
             self.next_segment(batch.base_offset())?;
             position = 0;
@@ -121,7 +121,7 @@ impl Drop for Output {
             return;
         }
         for segment in self.full.iter().chain([&self.current]) {
-            // The `.log` file comes last: without it, the next start removes the other files anyway.
+            // Remove the `.log` file last. Any leftovers are removed at the next startup.
             for suffix in files::OF_SEGMENT.iter().rev() {
                 if let Err(error) = files::remove_if_there(&segment.path(suffix)) {
                     tracing::debug!(path = %segment.path(LOG).display(), %error, "cannot remove an unfinished segment");

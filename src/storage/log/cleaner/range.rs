@@ -77,7 +77,7 @@ impl LogState {
         }
         let limit = limit.max(first_dirty);
         let mut is_overdue = false;
-        // Records older than this are overdue. Timestamps start at 0.
+        // Records older than this are overdue. Skip the check unless the cutoff is positive.
         let latest = self.now.plus_ms(self.max_lag_ms.max(0).saturating_neg());
         if latest > Timestamp(0) {
             for at in dirty {

@@ -35,14 +35,14 @@ pub(super) struct BatchRetention {
     pub(super) drop_records: bool,
     /// The batch header is retained even without records.
     pub(super) keep_empty: bool,
-    /// A transaction marker without remaining records. It is removed at its delete horizon.
+    /// The batch is a marker whose transaction has no records left. It is removed at its delete horizon.
     pub(super) is_obsolete_marker: bool,
     /// The entry of the `.txnindex` that is needed as long as this marker exists.
     pub(super) aborted: Option<AbortedTxn>,
 }
 
 impl RecordFilter<'_> {
-    /// Decides about a batch. Called once for every batch, in log order.
+    /// Decides what to retain of a batch. Called once for every batch, in log order.
     pub(super) fn retention(
         &self,
         batch: &Batch<'_>,
@@ -69,7 +69,7 @@ impl RecordFilter<'_> {
     fn is_last_of_producer(&self, batch: &Batch<'_>) -> bool {
         match self.producers.get(&batch.producer_id()).filter(|_| batch.producer_id().is_some()) {
             Some(LastRecord { data: Some(offset), .. }) => batch.last_offset() == *offset,
-            // Only markers are left of this producer: the last one has the epoch that fences older ones.
+            // The producer has only markers left: retain those of its latest epoch, which fences older epochs.
             Some(LastRecord { data: None, epoch }) => batch.is_control() && batch.producer_epoch() == *epoch,
             None => false,
         }
@@ -84,14 +84,14 @@ impl RecordFilter<'_> {
         if batch.is_control() || offset > self.map.latest() {
             return true;
         }
-        // A record without a key, from before the topic was compacted, can never be replaced.
+        // Drop records without a key (written before compaction was enabled): nothing could ever supersede them.
         let Some(key) = record.key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
         let is_due = record.value.is_none() && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon);
         is_latest && !is_due
     }
 
-    /// The delete horizon of tombstones and obsolete markers that are first read now.
+    /// The delete horizon of tombstones and obsolete markers that the cleaner sees for the first time.
     pub(super) fn new_horizon(&self) -> Timestamp {
         self.now.plus_ms(self.delete_retention_ms)
     }

@@ -28,7 +28,7 @@ struct Aborted {
     met: bool,
 }
 
-/// The use of a transaction marker, after the batches before it are filtered.
+/// The status of a transaction marker, once the batches before it are filtered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Marker {
     /// The log still has batches of the transaction.

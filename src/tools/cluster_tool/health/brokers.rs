@@ -34,7 +34,7 @@ pub async fn log_dirs(cluster: &mut Cluster, id: i32, max_usage: u8) -> Vec<Prob
     problems
 }
 
-/// Returns the used share of a disk in percent, if the broker knows it.
+/// Returns the disk usage in percent, if the broker reports it.
 fn usage(total: i64, usable: i64) -> Option<i64> {
     (total > 0 && usable >= 0).then(|| 100 - (i128::from(usable) * 100 / i128::from(total)) as i64)
 }

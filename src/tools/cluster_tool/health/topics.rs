@@ -8,7 +8,7 @@ use crate::protocol::joined;
 /// The configurations that the checks need.
 pub const CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
 
-/// The number of replicas that internal topics should have, if there are as many brokers.
+/// The replication factor that internal topics should have, given enough brokers.
 const INTERNAL_REPLICAS: usize = 3;
 
 /// Returns the problems of a topic. `brokers` is the number of brokers in the cluster.

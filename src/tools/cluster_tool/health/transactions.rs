@@ -7,12 +7,13 @@ use crate::cluster::Cluster;
 use crate::partition::state::PartitionState;
 use crate::txn::hanging;
 
-/// Younger transactions may be unknown to their coordinator for a moment only.
+/// The idle time before a transaction can count as hanging. A recent one may be unknown to its coordinator only
+/// briefly.
 const MIN_AGE_MS: i64 = 15 * 60 * 1000;
 
 /// Returns the hanging transactions. They stop consumers with `isolation.level=read_committed`.
 pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState]) -> Vec<Problem> {
-    // Partitions without a leader are reported already.
+    // Skip leaderless partitions: the topic checks already report them.
     let with_leader = partitions.iter().filter(|partition| partition.leader.is_some());
     let with_leader = with_leader.map(|it| TopicPartition::new(it.topic.as_str(), it.partition)).collect();
     let found = match hanging::find(cluster, with_leader, host::clock::now().0 - MIN_AGE_MS).await {

@@ -19,7 +19,7 @@ const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// Interval between attempts to find out the names of assigned topics.
 const TOPICS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The member, as the rest of the command sees it.
+/// A handle to the heartbeat task.
 pub struct Member {
     requests: mpsc::Sender<Request>,
     assignments: watch::Receiver<Assignment>,
@@ -27,7 +27,7 @@ pub struct Member {
     failure: Option<oneshot::Receiver<ToolError>>,
 }
 
-/// A request to the task, and how it ended.
+/// A request to the task, with the channel for its result.
 struct Request(Action, oneshot::Sender<Result<(), ToolError>>);
 
 enum Action {
@@ -112,12 +112,12 @@ struct Task {
     cluster: Cluster,
     membership: Membership,
     publisher: watch::Sender<Assignment>,
-    /// Since when no heartbeat has succeeded.
+    /// The start of the current run of failed heartbeats.
     failing_since: Option<Instant>,
 }
 
 impl Task {
-    /// Sends heartbeats, one after the other with commits, so that these have the present member epoch.
+    /// Sends heartbeats and commits one at a time, so that each commit carries the current member epoch.
     async fn run(&mut self, mut requests: mpsc::Receiver<Request>) -> Result<(), ToolError> {
         self.find_topics().await?;
         let mut next = monotonic();
@@ -202,7 +202,7 @@ impl Task {
                 self.membership.set_ids(topics.iter().map(|it| (leaders::name(it), Uuid(it.topic_id))).collect());
                 Ok(())
             }
-            // The topics may be just being deleted or created.
+            // The topics may be in the middle of being deleted or created.
             Err(error) if error.is_transient() => Ok(()),
             Err(error) => Err(error),
         }
@@ -238,7 +238,7 @@ impl Task {
             let mut failed = failed.filter(|it| !matches!(it, ToolError::Kafka { code, .. } if is_deleted(*code)));
             match failed.next() {
                 None => return Ok(()),
-                // The next heartbeat gets the same error.
+                // The next heartbeat gets the same error, and makes the member rejoin.
                 Some(ToolError::Kafka { code, .. }) if is_removed(code) => return Ok(()),
                 // The response with the present member epoch was lost; a heartbeat returns it.
                 Some(ToolError::Kafka { code, .. })

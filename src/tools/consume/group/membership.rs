@@ -14,7 +14,7 @@ use model::{TopicName, TopicPartition, Uuid};
 use crate::leaders::by_topic;
 use crate::protocol::{string, topic_name};
 
-/// Time for which a member may print before it has to give up partitions, in milliseconds (`max.poll.interval.ms`).
+/// The time that the member has to revoke partitions in a rebalance, in milliseconds (`max.poll.interval.ms`).
 const REBALANCE_TIMEOUT_MS: i32 = 300_000;
 /// The member epoch of a member that leaves.
 const LEAVE: i32 = -1;
@@ -22,7 +22,7 @@ const LEAVE: i32 = -1;
 /// The partitions that a member may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
-    /// Grows when the coordinator has removed the member: it then owns nothing, and its commits are rejected.
+    /// Incremented each time the coordinator removes the member, which then owns nothing and cannot commit.
     pub term: u32,
     pub partitions: BTreeSet<TopicPartition>,
 }
@@ -40,7 +40,7 @@ pub struct Membership {
     assignment: Assignment,
     /// The partitions that the member reads until it has revoked them.
     owned: BTreeSet<TopicPartition>,
-    /// True if the coordinator may not know what the last heartbeats said, or this member its response.
+    /// True if the next heartbeat must carry all fields, because a request or response may have been lost.
     must_repeat: bool,
 }
 
@@ -81,13 +81,13 @@ impl Membership {
         &self.assignment
     }
 
-    /// Sets the ids of the topics. Without them assigned partitions have no names.
+    /// Sets the topic ids, which are needed to resolve an assignment to topic names.
     pub fn set_ids(&mut self, ids: BTreeMap<TopicName, Uuid>) {
         self.ids = ids;
     }
 
-    /// Returns the next heartbeat. It always has the owned partitions: with them the coordinator accepts the previous
-    /// member epoch, if a response was lost.
+    /// Returns the next heartbeat. It always includes the owned partitions, so that the coordinator accepts the
+    /// previous member epoch if a response was lost.
     pub fn heartbeat(&self) -> ConsumerGroupHeartbeatRequest {
         let topic = |(name, partitions): (TopicName, Vec<i32>)| {
             let id = self.ids.get(&name).copied().unwrap_or_default();
@@ -148,7 +148,7 @@ impl Membership {
         self.assignment = Assignment { term: self.assignment.term + 1, partitions: BTreeSet::new() };
     }
 
-    /// Sets the partitions that the member reads now, after it has taken the steps to an assignment.
+    /// Sets the owned partitions, once the member has reconciled an assignment.
     pub fn own(&mut self, assignment: Assignment) {
         if assignment.term == self.assignment.term {
             self.owned = assignment.partitions;

@@ -32,10 +32,10 @@ pub struct Target {
     /// Moves by this number of offsets, backwards if it is negative.
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     shift_by: Option<i64>,
-    /// Moves to the first record at or after this time, such as 2026-01-31T12:00:00; in UTC unless an offset follows.
+    /// Moves to the first record at or after this time, such as 2026-01-31T12:00:00; UTC unless it has a zone offset.
     #[arg(long, value_name = "TIME", value_parser = parse_datetime)]
     to_datetime: Option<i64>,
-    /// Moves to the first record of the last 2h30m, for example.
+    /// Moves to the first record that is at most this old, such as 2h30m.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     by_duration: Option<i64>,
     /// Moves to the offsets in a file with lines of TOPIC,PARTITION,OFFSET.
@@ -47,8 +47,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// Returns the new offsets. They are limited to the offsets that each partition has. `selected` has the partitions to
-    /// move; `None` stands for all that have an offset.
+    /// Returns the new offsets, clamped to each partition's offset range. `selected` has the partitions to move; `None`
+    /// means all that have an offset.
     ///
     /// # Errors
     /// A partition has no leader, or no committed offset that could be shifted or kept.
@@ -107,7 +107,7 @@ async fn at_time(
     Ok(found)
 }
 
-/// Limits offsets to those from the first record to the end of each partition.
+/// Clamps each offset to the start and end offsets of its partition.
 async fn limit(
     cluster: &mut Cluster,
     mut offsets: BTreeMap<TopicPartition, i64>,

@@ -66,7 +66,7 @@ impl Balancer {
         if self.next_most <= self.most_start {
             let next = self.most_start.checked_sub(1).and_then(|at| self.members.get(at));
             if self.most_end <= self.most_start && next.is_some() {
-                // All members of the range were excluded: it restarts at the next load.
+                // All members of the range were excluded: restart the range at the next member's load.
                 self.most_level = load(loads, next);
             } else {
                 self.most_level -= 1;

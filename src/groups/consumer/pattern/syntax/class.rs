@@ -24,7 +24,7 @@ const POSIX: [(&str, &[&str]); 14] = [
     ("xdigit", &["09", "AF", "af"]),
 ];
 
-/// The Unicode general categories and scripts that contain ASCII characters, with these.
+/// Unicode general categories and scripts that contain ASCII characters, with their character ranges.
 const CATEGORIES: [(&str, &[&str]); 17] = [
     ("Any", &["\0\u{10ffff}"]),
     ("C", &["\0\x1f", "\x7f\x7f"]),
@@ -45,7 +45,7 @@ const CATEGORIES: [(&str, &[&str]); 17] = [
     ("Common", &["\0@", "[`", "{\x7f"]),
 ];
 
-/// Categories without ASCII characters that occur in topic names, and all other scripts in the tables of RE2/J 1.8.
+/// The remaining categories and scripts of RE2/J 1.8. None of their characters is legal in a topic name.
 const ELSEWHERE: &str = " Cf Co Cs Lm Lo Lt M Mc Me Mn Nl No Pe Pf Pi Ps Sc Sk Sm So Zl Zp \
 Arabic Armenian Avestan Balinese Bamum Batak Bengali Bopomofo Brahmi Braille Buginese Buhid Canadian_Aboriginal Carian Cham \
 Cherokee Coptic Cuneiform Cypriot Cyrillic Deseret Devanagari Egyptian_Hieroglyphs Ethiopic Georgian Glagolitic Gothic Greek \
