@@ -183,7 +183,7 @@ async fn run<M: CoordinatorShard>(
         drop(coordinator);
     });
     if let Err(error) = closed.await {
-        tracing::error!(%error, "a coordinator failed while it was closed");
+        tracing::error!(%error, "failed to close a coordinator");
     }
 }
 

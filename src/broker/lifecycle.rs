@@ -268,7 +268,7 @@ impl Node {
             self.controllers.until_applied(|image| image.brokers.get(&id).is_some_and(|it| it.broker_epoch >= epoch));
         let applied = host::task::timeout_at(deadline, is_registered)
             .await
-            .context("the metadata log does not reach this broker's registration in time")?;
+            .context("timed out waiting for this broker's registration in the metadata log")?;
         let image = metadata::Image::clone(&applied.image);
         self.publish(crate::node::Published { image, offset: applied.end.0 - 1 });
         info!(epoch = epoch.0, "registered with the controller");

@@ -154,7 +154,7 @@ impl web::Pages for NodePages {
                 }),
                 // Disable the console: it connects from this host, so its users would bypass host-based ACLs.
                 _ if self.sources.has_acls_with_hosts() => {
-                    let message = "there is no console while ACLs are for certain hosts";
+                    let message = "the console is disabled because an ACL has a host other than *";
                     Some(web::Page::text(StatusCode::FORBIDDEN, message))
                 }
                 _ => self.console.get()?.page(request).await,

@@ -75,7 +75,7 @@ pub async fn open(
     };
     host::task::timeout_at(deadline, connect)
         .await
-        .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: no connection in time")))?
+        .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: connection timed out")))?
 }
 
 impl RequestSender {

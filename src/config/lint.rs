@@ -47,7 +47,7 @@ const REMOVED: &[(&str, &str)] = &[
 
 const DEPRECATED: &[(&str, &str)] = &[
     ("log.cleaner.enable", "from Kafka 5.0 on, the log cleaner is always enabled"),
-    ("group.coordinator.rebalance.protocols", "from Kafka 5.0 on, the feature group.version decides"),
+    ("group.coordinator.rebalance.protocols", "from Kafka 5.0 on, the feature group.version selects them"),
 ];
 
 /// Keys, or their prefixes, that are accepted but not used, with the reason.
@@ -89,7 +89,7 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
     let mut has_invalid = false;
     for (at, (name, _)) in pairs.iter().enumerate() {
         if last.get(name.as_str()) != Some(&at) {
-            add(FindingKind::NoEffect, Some(name), "it is set again below".to_owned());
+            add(FindingKind::NoEffect, Some(name), "a later line overrides it".to_owned());
             continue;
         }
         let known = key(Scope::Broker, name).or_else(|| listener_key(name));
@@ -112,7 +112,7 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
         } else if let Some(other) =
             broker_synonyms(name, false).iter().take_while(|it| *it != name).find(|it| settings.contains_key(*it))
         {
-            add(FindingKind::NoEffect, Some(name), format!("{other} is set, and comes first"));
+            add(FindingKind::NoEffect, Some(name), format!("{other} is set, and takes precedence"));
         } else if let Some(reason) = find(DEPRECATED, name) {
             add(FindingKind::Deprecated, Some(name), reason.to_owned());
         }

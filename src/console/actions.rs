@@ -171,7 +171,7 @@ fn seek(request: &Request) -> Result<Action, Failure> {
         ("latest", "the end"),
         ("time", "a time, such as 2026-01-31T12:00:00"),
         ("offset", "an offset"),
-        ("shift", "back or forth by a number"),
+        ("shift", "shift by a number of offsets"),
     ];
     let fields = html! {
         input type="hidden" name="group" value=(group);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use maud::{Markup, html};
-use tools::queries::{self, Cluster, Found, FoundHeader, FoundRecord, Position, Search, ToolError};
+use tools::queries::{self, Cluster, FoundHeader, FoundRecord, Position, Search, SearchResult, ToolError};
 use web::Request;
 
 use crate::layout::{self, Column, link};
@@ -71,14 +71,14 @@ fn form(request: &Request, topic: &str) -> Markup {
     }
 }
 
-fn summary(found: &Found) -> String {
+fn summary(found: &SearchResult) -> String {
     let (shown, searched) = (layout::number(found.records.len() as i64), layout::number(found.searched as i64));
     let rest = if found.is_complete { "there are no older ones" } else { "there are older ones" };
     format!("Shown: {shown}, the newest first. Read: {searched}; {rest}.")
 }
 
 /// Returns the URL of the next page. Paging needs a single partition: there is no order across partitions.
-fn older(request: &Request, found: &Found) -> Option<String> {
+fn older(request: &Request, found: &SearchResult) -> Option<String> {
     request.parameter("partition")?;
     let last = found.continues_before.filter(|_| !found.is_complete)?.to_string();
     let mut parameters: Vec<(&str, &str)> =
@@ -88,7 +88,7 @@ fn older(request: &Request, found: &Found) -> Option<String> {
     Some(link(&request.path, &parameters))
 }
 
-fn table(topic: &str, found: &Found, schemas: &Schemas) -> Markup {
+fn table(topic: &str, found: &SearchResult, schemas: &Schemas) -> Markup {
     let columns = [
         Column::Text("Time"),
         Column::Text("Partition"),

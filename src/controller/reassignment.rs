@@ -125,7 +125,7 @@ impl Controller {
 /// Returns the ongoing reassignments of the given partitions, or of all topics (ListPartitionReassignments).
 pub fn list_reassignments(
     image: &Image,
-    asked: Option<&[(String, Vec<PartitionIndex>)]>,
+    requested: Option<&[(String, Vec<PartitionIndex>)]>,
 ) -> Vec<(String, Vec<OngoingReassignment>)> {
     let ongoing = |topic: &Topic, index: PartitionIndex| {
         let partition = topic.partitions.get(&index).filter(|partition| partition.is_reassigning())?;
@@ -137,9 +137,9 @@ pub fn list_reassignments(
         })
     };
     let all = |topic: &Topic| topic.partitions.keys().filter_map(|index| ongoing(topic, *index)).collect();
-    let named: Vec<(String, Vec<_>)> = match asked {
+    let named: Vec<(String, Vec<_>)> = match requested {
         None => image.topics().map(|topic| (topic.name.to_string(), all(topic))).collect(),
-        Some(asked) => asked
+        Some(requested) => requested
             .iter()
             .filter_map(|(name, indexes)| {
                 let topic = image.topic(name)?;

@@ -13,7 +13,7 @@ use crate::records::*;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The key is missing, or too short to hold the record type.
-    #[error("a record of __consumer_offsets has a key that is shorter than its type")]
+    #[error("a key in __consumer_offsets is too short for a record type")]
     NoType,
     /// The key is malformed.
     #[error("the key of a {name} cannot be read: {source}")]

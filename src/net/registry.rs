@@ -165,7 +165,7 @@ impl Registry {
         let all = self.all();
         let evictable = all.iter().filter(|c| c.slot.is_evictable && c.responses.phase() != Phase::Closed);
         if let Some(longest_idle) = evictable.max_by_key(|c| c.activity.idle_ms(now)) {
-            close(longest_idle, "max.connections, in favour of a broker");
+            close(longest_idle, "max.connections is reached, and a broker connects");
         }
     }
 

@@ -152,7 +152,7 @@ impl MetadataStateMachine {
             self.snapshots.remove_others(&self.dir, id)?;
         }
         self.log.publish_end();
-        tracing::info!(end = self.mark.position.end.0, "the metadata log that another program wrote is committed");
+        tracing::info!(end = self.mark.position.end.0, "the metadata log inherited from Apache Kafka is committed");
         Ok(true)
     }
 

@@ -194,9 +194,7 @@ fn kerberos_rules(config: &NodeConfig, listener: &str) -> Result<KerberosRules, 
 /// nodes.
 pub(crate) fn kerberos_login(config: &NodeConfig, listener: &str) -> Result<KerberosLogin, String> {
     if !kerberos::IS_SUPPORTED {
-        return Err(format!(
-            "listener {listener}: the SASL mechanism GSSAPI needs a program that is built with `--features gssapi`"
-        ));
+        return Err(format!("listener {listener}: the SASL mechanism GSSAPI needs a build with `--features gssapi`"));
     }
     let module = login_module(config, listener, Mechanism::Gssapi)?;
     let service = config.listener_value(listener, "sasl.kerberos.service.name").and_then(Value::as_str);

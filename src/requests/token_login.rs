@@ -56,7 +56,7 @@ fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String
         return Ok(TokenSource::File(path.trim_start_matches("//").to_owned()));
     }
     if let Some(key) = ASSERTIONS.into_iter().find(|key| text(key).is_some()) {
-        return Err(format!("sasl.oauthbearer.{key} is not supported, but a client secret is"));
+        return Err(format!("sasl.oauthbearer.{key} is not supported; use a client secret"));
     }
     // Fall back to the login module's options, where older configurations set these values.
     let value = |key: &str, option: &str| text(key).or_else(|| options.get(option).map(String::as_str));

@@ -60,7 +60,7 @@ impl LogDirCheck {
         }
         match MetaProperties::read(dir) {
             Ok(Some(_)) => {}
-            Ok(None) => problems.push(problem(dir, "there is no meta.properties, so this is no log directory")),
+            Ok(None) => problems.push(problem(dir, "not a log directory: meta.properties is missing")),
             Err(error) => problems.push(problem(dir, error)),
         }
         let mut checkpoints = Vec::new();

@@ -39,16 +39,16 @@ pub struct ReadHalf {
     decrypted: usize,
     /// True once the peer has sent `close_notify`. It may keep the connection open while it waits for ours.
     has_ended: bool,
-    session: Arc<Session>,
+    session: Arc<TlsSession>,
 }
 
 /// The sending direction of an encrypted stream.
 #[derive(Debug)]
-pub struct WriteHalf(Arc<Session>);
+pub struct WriteHalf(Arc<TlsSession>);
 
 /// The state that both directions share.
 #[derive(Debug)]
-struct Session {
+struct TlsSession {
     tls: Mutex<Connection>,
     /// Held while bytes are encrypted and sent, because they must arrive in the order in which they were encrypted.
     sending: tokio::sync::Mutex<()>,
@@ -58,7 +58,7 @@ struct Session {
 /// Performs the handshake. Has no timeout.
 pub(crate) async fn handshake(stream: Stream, connection: Connection) -> io::Result<TlsStream> {
     let (read, write) = stream.split();
-    let session = Session { tls: Mutex::new(connection), sending: tokio::sync::Mutex::default(), socket: write };
+    let session = TlsSession { tls: Mutex::new(connection), sending: tokio::sync::Mutex::default(), socket: write };
     let session = Arc::new(session);
     let mut read =
         ReadHalf { socket: read, received: BytesMut::new(), decrypted: 0, has_ended: false, session: session.clone() };
@@ -80,7 +80,7 @@ pub(crate) async fn handshake(stream: Stream, connection: Connection) -> io::Res
     Ok(TlsStream { read, write: WriteHalf(session), certificate })
 }
 
-impl Session {
+impl TlsSession {
     /// Flushes all pending TLS records, in order.
     async fn send(&self) -> io::Result<()> {
         let _sending = self.sending.lock().await;

@@ -34,7 +34,7 @@ impl std::str::FromStr for TopicPartitions {
         let Some((topic, partitions)) = text.split_once(':') else {
             return Ok(Self { topic: text.to_owned(), partitions: None });
         };
-        let number = |text: &str| text.parse().map_err(|_| format!("{text:?} is not the number of a partition"));
+        let number = |text: &str| text.parse().map_err(|_| format!("{text:?} is not a partition number"));
         let partitions = partitions.split(',').map(number).collect::<Result<_, _>>()?;
         Ok(Self { topic: topic.to_owned(), partitions: Some(partitions) })
     }

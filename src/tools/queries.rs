@@ -9,7 +9,7 @@ pub use crate::cluster_tool::quorum::{Quorum, QuorumNode, Role, read as quorum};
 pub use crate::commands::run;
 pub use crate::configs::{ComparedConfig, Resource, ResourceType as ConfigResourceType, compared as compared_configs};
 pub use crate::consume::position::Position;
-pub use crate::consume::search::{Found, FoundHeader, FoundRecord, Search, search};
+pub use crate::consume::search::{FoundHeader, FoundRecord, Search, SearchResult, search};
 pub use crate::error::ToolError;
 pub use crate::group::describe::{DescribedGroup, Member, PartitionOffset, groups as described_groups};
 pub use crate::group::events::{GroupEvent, events as group_events};

@@ -138,7 +138,7 @@ client_requests! {
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidResponse {
     /// The correlation id does not match the request.
-    #[error("the response is to request {found}, not to {expected}")]
+    #[error("the response has correlation id {found}, expected {expected}")]
     Correlation {
         /// The id of the request.
         expected: i32,

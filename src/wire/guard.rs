@@ -21,7 +21,7 @@ pub enum Malformed {
     #[error("more than {0} array elements and tagged fields")]
     TooMany(usize),
     /// The content of a tagged field does not have the announced size.
-    #[error("tagged field {0} has another size than announced")]
+    #[error("tagged field {0} does not match its declared size")]
     Tag(u32),
 }
 

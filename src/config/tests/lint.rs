@@ -31,8 +31,8 @@ fn each_finding_names_the_key_and_the_reason() {
                 log.cleaner.enable=true\nzookeeper.connect=zk:2181\nnum.io.threads=8\nsuper.users=User:admin\n";
     expect![[r#"
         Unknown log.dris: unknown; did you mean log.dirs?
-        NoEffect log.retention.hours: log.retention.ms is set, and comes first
-        NoEffect num.partitions: it is set again below
+        NoEffect log.retention.hours: log.retention.ms is set, and takes precedence
+        NoEffect num.partitions: a later line overrides it
         Invalid num.partitions: invalid value 0: Value must be at least 1
         Deprecated log.cleaner.enable: from Kafka 5.0 on, the log cleaner is always enabled
         Unknown zookeeper.connect: removed in Apache Kafka 4.0, with ZooKeeper

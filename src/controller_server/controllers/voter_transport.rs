@@ -63,7 +63,7 @@ impl VoterTransport {
 impl Transport for VoterTransport {
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture {
         let Some(voter_channel) = self.channels.get(&(target, channel)).cloned() else {
-            let error = io::Error::new(io::ErrorKind::NotFound, format!("{target} is no voter"));
+            let error = io::Error::new(io::ErrorKind::NotFound, format!("{target} is not a voter"));
             return Box::pin(async move { Err(error) });
         };
         let sent = voter_channel.enqueue(message);

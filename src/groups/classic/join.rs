@@ -230,7 +230,7 @@ impl ClassicGroup {
             Some(_) => "changed its subscription",
             None if self.state == GroupState::PreparingRebalance => return,
             None if same => "rejoined as the group leader, for a new assignment",
-            None => "rejoined with other metadata, such as the partitions that it owns",
+            None => "rejoined with changed metadata, such as its owned partitions",
         };
         let rejoined = event(member.names(), &with_reason(reason, request.reason.as_deref()));
         ctx.out.events.push((self.id.clone(), with_topics(rejoined, topics.iter().flatten())));

@@ -80,7 +80,7 @@ impl Groups {
             draft.write_regex(&regex, &ResolvedRegex { topics, version: resolved.version, at: out.wall });
         }
         if changed {
-            draft.explain(NO_MEMBER, "the regular expressions of members match other topics");
+            draft.explain(NO_MEMBER, "the topics that match the members' regular expressions have changed");
         }
         self.bump_group_epoch(&mut draft, changed);
         self.write_draft(now, draft, out);

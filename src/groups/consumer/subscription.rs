@@ -111,7 +111,7 @@ impl Groups {
             if !force {
                 draft.explain(
                     NO_MEMBER,
-                    "subscribed topics have changed: created, deleted, or with other partitions or racks",
+                    "subscribed topics were created or deleted, or their partitions or racks changed",
                 );
             }
             draft.write_epoch(draft.group.epoch.saturating_add(1), hash);

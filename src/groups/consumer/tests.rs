@@ -235,7 +235,7 @@ fn the_history_says_who_left_expired_or_changed_its_subscription() {
         3000 m2 changed its subscription; topics: a, b
         3000  epoch 6 began with a new target assignment (members: 2)
         46500 m3 was removed: it sent no heartbeat within its session timeout
-        46500  subscribed topics have changed: created, deleted, or with other partitions or racks
+        46500  subscribed topics were created or deleted, or their partitions or racks changed
         46500  epoch 8 began with a new target assignment (members: 1)
     "#]]
     .assert_eq(&events.iter().map(line).collect::<String>());

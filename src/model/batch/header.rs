@@ -48,7 +48,7 @@ pub enum BatchError {
     #[error("record format {0} is not supported, only 2 is")]
     Magic(i8),
     /// The checksum does not match the bytes.
-    #[error("the checksum of the batch is {stored:#010x}, its bytes have {computed:#010x}")]
+    #[error("the checksum of the batch is wrong: stored {stored:#010x}, computed {computed:#010x}")]
     Crc {
         /// The checksum in the header.
         stored: u32,

@@ -189,7 +189,7 @@ impl RaftNetwork<Types> for PeerClient {
             Message::DivergingLog => {
                 self.network.peers.note_response(self.target, sent_at, None, last);
                 self.send_whole_log(vote);
-                let error = io::Error::other("this voter has a diverging log, and is sent this one");
+                let error = io::Error::other("the voter's log diverges; sending it the leader's log");
                 Err(RPCError::Unreachable(Unreachable::new(&error)))
             }
             _ => Err(RPCError::Unreachable(Unreachable::new(&unexpected_response()))),

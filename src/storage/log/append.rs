@@ -237,7 +237,7 @@ fn place_replicated(batch: &Batch<'_>, at: usize, end: Offset, epoch: LeaderEpoc
     batch.check_crc()?;
     // Range-check the base offset, which the checksum does not cover.
     if base.0 < 0 || base.0.checked_add(i64::from(i32::MAX)).is_none() {
-        return Err(BatchError::Records("no log has such an offset").into());
+        return Err(BatchError::Records("the base offset is out of range").into());
     }
     if base < end {
         return Err(AppendError::OutOfOrder { offset: base, end });

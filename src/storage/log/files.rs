@@ -130,7 +130,7 @@ pub fn read_topic_id(dir: &Path) -> Result<Option<TopicId>, OpenError> {
     let id: TopicId = value("topic_id:")
         .ok_or_else(|| wrong("there is no topic_id"))?
         .parse()
-        .map_err(|_| wrong("the topic_id is not one"))?;
+        .map_err(|_| wrong("the topic_id is not a valid UUID"))?;
     Ok((!id.is_zero()).then_some(id))
 }
 

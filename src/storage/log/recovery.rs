@@ -215,7 +215,7 @@ impl<'a> LogLoader<'a> {
             if at > unflushed && self.is_after_lost_records(segment.base) {
                 tracing::warn!(
                     dir = %self.options.dir.display(), base = %segment.base,
-                    "the previous segment has lost its end"
+                    "records are missing at the end of the previous segment"
                 );
                 truncated = true;
             }

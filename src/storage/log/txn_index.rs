@@ -46,7 +46,7 @@ impl AbortedTxn {
                 last_stable_offset: Offset(bytes.try_get_i64().ok()?),
             })
         };
-        version_and().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not an aborted transaction"))
+        version_and().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "malformed transaction index entry"))
     }
 }
 

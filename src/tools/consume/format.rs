@@ -106,10 +106,10 @@ impl std::str::FromStr for Format {
                 // An empty piece means `%%`, a literal percent sign. The next piece is plain text.
                 None => {
                     parts.push(Part::Literal(Bytes::from_static(b"%")));
-                    parts.push(Part::Literal(unescape(pieces.next().ok_or("a % at the end has no meaning")?)?));
+                    parts.push(Part::Literal(unescape(pieces.next().ok_or("the format ends with a lone %")?)?));
                     continue;
                 }
-                Some(other) => return Err(format!("%{other} has no meaning")),
+                Some(other) => return Err(format!("unknown placeholder %{other}")),
             };
             parts.extend([part, Part::Literal(unescape(rest.as_str())?)]);
         }

@@ -41,7 +41,7 @@ pub struct Search {
 
 /// The result of a search.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct SearchResult {
     /// The newest matching records, the newest first.
     pub records: Vec<FoundRecord>,
     /// The number of records that were read.
@@ -84,7 +84,7 @@ pub struct FoundHeader {
 ///
 /// # Errors
 /// The topic does not exist, a partition has no leader, or the client may not read it.
-pub async fn search(mut cluster: Cluster, search: &Search) -> Result<Found, ToolError> {
+pub async fn search(mut cluster: Cluster, search: &Search) -> Result<SearchResult, ToolError> {
     let selected = leaders::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
     let starts = Position::Earliest.resolve(&mut cluster, &selected, false).await?;
     let mut ends = search.before.resolve(&mut cluster, &selected, false).await?;
@@ -94,7 +94,7 @@ pub async fn search(mut cluster: Cluster, search: &Search) -> Result<Found, Tool
     let deadline = monotonic().plus(search.timeout);
     // Sorted by age, so that the oldest ones can be dropped.
     let mut newest = BTreeMap::<(i64, i64, i32), FoundRecord>::new();
-    let mut found = Found::default();
+    let mut found = SearchResult::default();
     while newest.len() < search.limit && monotonic() < deadline {
         ends.retain(|partition, end| starts.get(partition).is_some_and(|start| start < end));
         if ends.is_empty() {

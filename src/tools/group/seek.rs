@@ -72,7 +72,7 @@ pub async fn seek(cluster: &mut Cluster, args: &SeekArgs) -> Result<Report, Tool
     };
     let new = args.target.offsets(cluster, &args.group, selected, &committed).await?;
     if new.is_empty() {
-        return Err(ToolError::Usage("no partition is selected: name topics, since the group has no offsets".into()));
+        return Err(ToolError::Usage("the group has no committed offsets: specify the topics".into()));
     }
     let mut results =
         if is_dry_run { BTreeMap::new() } else { offsets::commit(cluster, &args.group, None, &new).await? };

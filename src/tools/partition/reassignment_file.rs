@@ -65,7 +65,7 @@ impl ReassignmentFile {
                 return Err(format!("{topic}-{partition} has no replicas, or a broker twice"));
             }
             if !log_dirs.is_empty() && log_dirs.len() != replicas.len() {
-                return Err(format!("{topic}-{partition} has not as many log directories as replicas"));
+                return Err(format!("{topic}-{partition}: log_dirs must have one entry per replica"));
             }
         }
         Ok(())

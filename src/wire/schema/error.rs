@@ -16,10 +16,10 @@ pub enum DecodeError {
     #[error("a variable-length number is longer than 32 bits")]
     Varint,
     /// A string that is not UTF-8, or longer than 32,767 bytes.
-    #[error("a text is not UTF-8 of at most 32767 bytes")]
+    #[error("a string is not valid UTF-8, or exceeds 32767 bytes")]
     Text,
     /// A tagged field whose value does not have the announced size.
-    #[error("the tagged field {0} has another size than it says")]
+    #[error("tagged field {0} does not match its declared size")]
     TagSize(u32),
     /// An unknown frame version or record type.
     #[error("{0} {1} is not known here")]

@@ -8,7 +8,7 @@ use crate::cluster::Cluster;
 /// Returns the problem of a fenced broker.
 pub fn fenced(id: i32) -> Problem {
     let advice = format!("start it, or run `ottla cluster unregister {id}` if it was shut down for good");
-    problem(format!("broker {id}"), "is fenced: it does not run, or has not loaded its logs yet", advice)
+    problem(format!("broker {id}"), "is fenced: it is down, or still loading its logs", advice)
 }
 
 /// Returns the problems of a broker's log directories. `max_usage` is in percent.

@@ -19,7 +19,7 @@ pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState]) -> Ve
     let found = match hanging::find(cluster, with_leader, host::clock::now().0 - MIN_AGE_MS).await {
         Ok(found) => found,
         Err(error) => {
-            let message = format!("it is unknown whether any hang: {error}");
+            let message = format!("cannot check for hanging transactions: {error}");
             return vec![problem("transactions", message, "try again when all brokers respond")];
         }
     };
