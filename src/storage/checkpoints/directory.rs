@@ -94,19 +94,40 @@ impl DirCheckpoints {
         let mut limits = self.limits.lock();
         for name in ALL {
             let Some(known) = on_disk.get_mut(name) else { continue };
-            let mut is_lower = false;
+            // `known` changes only after the write: if that fails, the next call must write the file again.
+            let mut lowered = None;
             for (at, limit) in &*limits {
                 let max_offset = if name == RECOVERY_POINT { limit.recovery_point } else { limit.end };
-                if let Some(offset) = known.get_mut(at).filter(|offset| **offset > max_offset) {
-                    *offset = max_offset;
-                    is_lower = true;
+                if known.get(at).is_some_and(|offset| *offset > max_offset) {
+                    lowered.get_or_insert_with(|| known.clone()).insert(at.clone(), max_offset);
                 }
             }
-            if is_lower {
-                super::write(&self.dir, name, known)?;
+            if let Some(lowered) = lowered {
+                super::write(&self.dir, name, &lowered)?;
+                *known = lowered;
             }
         }
         limits.clear();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_is_written_again_after_a_failed_write() {
+        let parent = tempfile::tempdir().unwrap();
+        let (dir, moved) = (parent.path().join("logs"), parent.path().join("moved"));
+        std::fs::create_dir(&dir).unwrap();
+        let (checkpoints, at) = (DirCheckpoints::new(dir.clone()), TopicPartition::new("orders", 0));
+        checkpoints.set_recovery_point(&at, || Offset(10)).unwrap();
+        checkpoints.limit(&at, Limit { recovery_point: Offset(4), end: Offset(4) });
+        std::fs::rename(&dir, &moved).unwrap();
+        assert!(checkpoints.apply_limits().is_err());
+        std::fs::rename(&moved, &dir).unwrap();
+        checkpoints.apply_limits().unwrap();
+        assert_eq!(checkpoints.read(RECOVERY_POINT).unwrap().get(&at), Some(&Offset(4)));
     }
 }
