@@ -207,7 +207,7 @@ impl Machine for Transactions {
         // decision.
         self.next_allocation = Timestamp::NONE;
         let unavailable = ErrorCode::CoordinatorNotAvailable;
-        let respond = |(to, _)| Effect::Response { to, body: Response::InitProducerId(Err(unavailable)) };
+        let respond = |(to, request)| Effect::Response { to, body: error_response(&request, unavailable) };
         std::mem::take(&mut self.waiting).into_iter().map(respond).collect()
     }
 
@@ -228,6 +228,14 @@ impl Machine for Transactions {
                 state.transactions.remove_mut(&record.id);
             }
         }
+    }
+}
+
+/// Returns the error response to a request that waits for a producer id.
+fn error_response(parked: &Request, error: ErrorCode) -> Response {
+    match parked {
+        Request::EndTxn(_) => Response::EndTxn(Err(error)),
+        _ => Response::InitProducerId(Err(error)),
     }
 }
 
@@ -272,11 +280,7 @@ impl Transactions {
                 (true, false) => ErrorCode::ConcurrentTransactions,
                 (false, _) => ErrorCode::CoordinatorLoadInProgress,
             };
-            let body = match request {
-                Request::EndTxn(_) => Response::EndTxn(Err(error)),
-                _ => Response::InitProducerId(Err(error)),
-            };
-            out.respond(to, body);
+            out.respond(to, error_response(&request, error));
         }
     }
 

@@ -1,7 +1,8 @@
 //! The responses in each state, as Apache Kafka's `TransactionCoordinator` gives them.
 
 use expect_test::expect;
-use model::{ErrorCode, ProducerId, ProducerIdAndEpoch};
+use machine::{EventContext, Machine};
+use model::{ErrorCode, Offset, ProducerId, ProducerIdAndEpoch};
 
 use super::kit::*;
 use crate::TransactionState::*;
@@ -186,6 +187,17 @@ fn the_last_epoch_is_followed_by_a_new_producer_id() {
         current = coordinator.init(None).unwrap();
     }
     assert_ne!(current.id, ProducerId::NONE);
+}
+
+#[test]
+fn a_rejected_append_fails_a_parked_end_txn_with_its_own_response() {
+    let (coordinator, producer) = in_state(Ongoing, V2);
+    let mut machine = Transactions::new(Settings::default());
+    machine.waiting.push((Token(0), Request::EndTxn(EndTxn { id: ID.into(), producer, commit: true, version: V2 })));
+    let at = EventContext { now: coordinator.now, wall: coordinator.now, next: Offset(0) };
+    let effects = machine.on_append_rejected(coordinator.shard.latest(), at, &[]);
+    let [Effect::Response { body: Response::EndTxn(result), .. }] = &effects[..] else { panic!("{effects:?}") };
+    assert_eq!(*result, Err(ErrorCode::CoordinatorNotAvailable));
 }
 
 #[test]
