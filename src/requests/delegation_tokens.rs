@@ -13,6 +13,7 @@ use model::{KafkaPrincipal, SecurityProtocol};
 use parking_lot::Mutex;
 use security::delegation_token_hmac;
 use security::scram::{MIN_ITERATIONS, ScramCredential, ScramMechanism};
+use subtle::ConstantTimeEq;
 use wire::Session;
 
 /// The length of the salt of a credential, in bytes.
@@ -50,8 +51,8 @@ impl DelegationTokens {
     /// Returns the id of the token with this HMAC.
     pub fn find(&self, image: &Image, hmac: &[u8]) -> Option<String> {
         self.forget_removed(image);
-        // The client knows the HMAC of its own tokens only, and gets the same response for all others.
-        image.delegation_tokens.keys().find(|id| self.hmac(id) == hmac).cloned()
+        // The HMAC is a password, so it is compared in constant time.
+        image.delegation_tokens.keys().find(|id| self.hmac(id).ct_eq(hmac).into()).cloned()
     }
 
     /// Returns the SCRAM credential of a token.
