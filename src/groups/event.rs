@@ -47,9 +47,10 @@ pub struct ClusterView {
     names: Map<TopicId, TopicName>,
     /// The most recently deleted topics, oldest first.
     deleted: rpds::QueueSync<TopicId>,
-    /// The offset of the metadata image. Records of regular expressions contain it.
+    /// The offset of the metadata image. Stored as the version in ConsumerGroupRegularExpression records.
     pub version: i64,
-    /// The version that the view started with, and the number of topic changes since.
+    /// The metadata offset at the view's creation, and the number of topic changes since. The offset distinguishes a
+    /// rebuilt view, whose count restarts at 0.
     changes: (i64, u64),
     /// The version that the view started with, and the number of topics created since.
     creations: (i64, u64),
@@ -64,7 +65,7 @@ pub struct ClusterView {
 pub struct Topic {
     /// The topic id.
     pub id: TopicId,
-    /// The racks of each partition's replicas, by partition index; empty for replicas without a rack.
+    /// The racks of each partition's replicas, by partition index; replicas without a rack are omitted.
     pub racks: Arc<[Vec<Arc<str>>]>,
 }
 

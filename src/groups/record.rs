@@ -186,7 +186,8 @@ impl Record {
         }
     }
 
-    /// Converts a record that was read from a transactional batch of `producer`.
+    /// Turns an offset commit from a transactional batch of `producer` into a `TxnOffsetCommit`. Other records are
+    /// unchanged.
     pub fn in_transaction(self, producer: ProducerIdAndEpoch) -> Self {
         match self {
             Self::OffsetCommit(key, Some(value)) => Self::TxnOffsetCommit(producer, key, value),

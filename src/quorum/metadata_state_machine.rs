@@ -86,11 +86,13 @@ pub(crate) struct MetadataStateMachine {
     unconfirmed: Option<Unconfirmed>,
 }
 
-/// The published state while the end of the log may be uncommitted; see [`crate::foreign_log`].
+/// The published state while a log inherited from Apache Kafka may have an uncommitted tail; see
+/// [`crate::foreign_log`].
 pub(crate) struct Unconfirmed {
     /// The state that is committed for certain.
     pub(crate) confirmed: AppliedImage,
-    /// True if the state came from a leader and is to replace the local log once it is confirmed.
+    /// True if the unconfirmed state is a snapshot from the leader. It replaces the local log once a later entry is
+    /// committed.
     pub(crate) replaces_log: bool,
 }
 
@@ -140,7 +142,8 @@ impl MetadataStateMachine {
         }
     }
 
-    /// Confirms the whole state, because an entry after it is committed. Returns true if it was unconfirmed.
+    /// Marks a log inherited from Apache Kafka as committed, and completes a pending replacement of the local log. Call
+    /// it when a later Raft entry is committed. Returns true if it was unconfirmed.
     pub(crate) fn confirm(&mut self, now: Timestamp) -> Result<bool, StateMachineError> {
         let Some(unconfirmed) = self.unconfirmed.take() else { return Ok(false) };
         if unconfirmed.replaces_log {
@@ -161,7 +164,8 @@ impl MetadataStateMachine {
         self.unconfirmed.is_some()
     }
 
-    /// Applies the next entry without flushing the log. The journal keeps the entry until the log is flushed.
+    /// Applies the next Raft entry without flushing the metadata log. The journal (openraft's log) keeps the entry
+    /// until that flush.
     pub(crate) fn apply(&mut self, entry: &crate::raft::Entry) -> Result<ApplyResult, StateMachineError> {
         let (after, result) = self.mark.position.after(entry);
         if let (ApplyResult::Appended(_), openraft::EntryPayload::Normal(proposal)) = (result, &entry.payload) {
@@ -231,7 +235,7 @@ impl MetadataStateMachine {
         self.history.clone()
     }
 
-    /// Returns the image with the records of an open transaction.
+    /// Returns the latest image, including the records of an open metadata transaction (KIP-868).
     pub(crate) fn image(&self) -> &Image {
         &self.image
     }
@@ -259,7 +263,7 @@ impl MetadataStateMachine {
         self.bytes_since_snapshot = 0;
     }
 
-    /// Returns true if a metadata transaction is open: the image lags behind the log's end.
+    /// Returns true if a metadata transaction is open: the published image excludes its records until it ends.
     pub(crate) fn in_transaction(&self) -> bool {
         self.image.in_transaction()
     }
@@ -272,7 +276,7 @@ impl MetadataStateMachine {
         snapshot
     }
 
-    /// Returns an in-memory snapshot for a single voter with a diverging log.
+    /// Returns an in-memory snapshot of the current state, without keeping it as the latest.
     pub(crate) fn to_snapshot(&self) -> MetadataSnapshot {
         MetadataSnapshot {
             mark: self.mark.clone(),
@@ -343,7 +347,7 @@ impl MetadataSnapshot {
         self.image.to_records().iter().map(encode).collect()
     }
 
-    /// Reads a snapshot file that was received together with its mark.
+    /// Reads a snapshot file from the leader. `mark` identifies the last Raft entry that it includes.
     pub(crate) fn read(path: &Path, mark: Mark) -> Result<Self, SnapshotError> {
         let mut image = Image::default();
         let head = snapshot::read(path, |at, bytes| {

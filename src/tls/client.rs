@@ -19,7 +19,7 @@ impl ClientTls {
     /// Reads the `ssl.*` keys for a listener, and its key store and trust store.
     ///
     /// # Errors
-    /// A key is missing or invalid, or a store cannot be read.
+    /// An `ssl.*` setting is missing or invalid, or the key store or trust store cannot be read.
     pub fn new(config: &SharedConfig, listener: &str) -> Result<Self, TlsError> {
         Reloading::new(config, listener, read).map(Self)
     }

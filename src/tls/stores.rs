@@ -26,7 +26,7 @@ impl KeyEntry {
     }
 }
 
-/// Adds the public key to a private key for elliptic curves: Java leaves it out, and `ring` needs it. Returns `None` for
+/// Adds the certificate's public key to an EC private key: Java leaves it out, and `ring` needs it. Returns `None` for
 /// other keys.
 fn with_public_key(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     const ELLIPTIC_CURVE: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");

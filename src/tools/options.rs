@@ -28,14 +28,14 @@ pub struct Options {
     pub json: bool,
 }
 
-/// A command, or the commands of a subject.
+/// A command, or a group of subcommands such as `ottla topic`.
 #[allow(async_fn_in_trait, reason = "only this crate calls it")]
 pub trait Run {
     /// Runs the command and returns its output.
     async fn run(self, options: &Options) -> Result<Report, ToolError>;
 }
 
-/// A command that needs nothing but a cluster. It can also run on the connection of another program, such as the console.
+/// A command that needs only a connection to a cluster. Callers such as the console can supply their own.
 #[allow(async_fn_in_trait, reason = "only this crate calls it")]
 pub trait ClusterCommand {
     /// Runs the command and returns its output.

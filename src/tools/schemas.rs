@@ -22,7 +22,7 @@ struct Document {
     draft: &'static str,
     #[serde(rename = "$comment")]
     comment: &'static str,
-    /// The output of each command that succeeds, at least in part. `consume` and `log dump` print many objects, each in a
+    /// The schema of each command's output on full or partial success. `consume` and `log dump` print one object per
     /// line.
     commands: BTreeMap<&'static str, Schema>,
     /// The output of every command that fails.

@@ -168,8 +168,8 @@ impl Context {
         }
     }
 
-    /// Produce: returns whether the response has errors per record (8, KIP-467); older clients need an error that they
-    /// know.
+    /// Produce: returns whether the response has errors per record (8, KIP-467); older clients get only the partition's
+    /// error code.
     pub fn knows_record_errors(&self) -> bool {
         self.version() >= 8
     }
@@ -319,7 +319,8 @@ impl Context {
         self.version() >= 3
     }
 
-    /// OffsetCommit: returns whether the client knows the errors of consumer groups (9, KIP-848).
+    /// OffsetCommit: returns whether the client supports member epochs, STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (9,
+    /// KIP-848).
     pub fn knows_member_epochs(&self) -> bool {
         self.version() >= 9
     }

@@ -26,10 +26,10 @@ impl Partition {
         }
     }
 
-    /// Advances the log start offset to `before`, which is at most the high watermark.
+    /// Advances the log start offset to `before`. Fails if that is above the high watermark.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER; the inner errors are the log's.
+    /// Outer: NOT_LEADER_OR_FOLLOWER. Inner: the offset is out of range, or a storage error.
     pub fn delete_records(&self, before: Offset) -> Result<Result<(), ReadError>, ErrorCode> {
         match &*self.role.read() {
             Role::Leader { .. } => Ok(self.log().increment_log_start_offset(before)),

@@ -68,7 +68,7 @@ impl Log {
     }
 }
 
-/// Carries out the next step, and copies at most `most` records. Returns true if target was something to do.
+/// Carries out the next step, and copies at most `most` records. Returns true if there was something to do.
 fn step(current: &Log, future: &mut Log, most: usize) -> bool {
     match next_step(current, future) {
         FutureLogStep::UpToDate => return false,

@@ -138,8 +138,8 @@ pub(super) fn write_topic_id(dir: &Path, id: TopicId) -> io::Result<()> {
     host::fs::write_atomically(dir.join(METADATA), topic_id_text(id).as_bytes())
 }
 
-/// Like [`write_topic_id`], but as a hard link to the file in `sibling`, the directory of another partition of the
-/// topic, if possible. Either way the content is on disk before the name exists, so a power cut leaves the whole file
+/// Hard-links `partition.metadata` from `sibling`, another partition directory of the same topic. Falls back to
+/// [`write_topic_id`]. Either way the content is on disk before the name exists, so a power cut leaves the whole file
 /// or none.
 pub(super) fn share_topic_id(dir: &Path, id: TopicId, sibling: Option<&Path>) -> io::Result<()> {
     let path = dir.join(METADATA);

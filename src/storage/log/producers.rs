@@ -27,7 +27,7 @@ impl Log {
         self.writer.lock().producers.start_verification(producer, sequence, adds_partition, guard, now)
     }
 
-    /// Returns whether a transaction is open for longer than its coordinator should allow.
+    /// Returns true if the oldest open transaction has had no append for `max_transaction_ms` plus five minutes.
     pub fn has_late_transaction(&self, now: Timestamp, max_transaction_ms: i64) -> bool {
         self.writer.lock().producers.has_late_transaction(now, max_transaction_ms)
     }
