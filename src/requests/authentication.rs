@@ -23,7 +23,8 @@ use crate::credentials::{ClientVerifier, Exchange};
 use crate::text::{text, text_or_null};
 use crate::{CredentialStore, FileSlice, SaslListener};
 
-/// A client may authenticate again only after this time in milliseconds.
+/// Minimum time between two re-authentications, in milliseconds (`KafkaChannel`). The first one may come at any time: the
+/// client may have connected with a token that was about to expire.
 const MIN_REAUTHENTICATION_INTERVAL_MS: u64 = 1_000;
 
 /// The authentication of one client.
@@ -68,7 +69,8 @@ enum Received {
 struct Authenticated {
     mechanism: Mechanism,
     user: AuthenticatedUser,
-    since: Instant,
+    /// The time of this authentication, unless it was the first one.
+    reauthenticated: Option<Instant>,
     /// The end of the session, unless the client authenticates again.
     expires: Option<Instant>,
 }
@@ -215,7 +217,8 @@ impl State {
         let lifetime_ms = credential_ms.into_iter().chain(max_ms).min().unwrap_or(0);
         let since = monotonic();
         let expires = (lifetime_ms > 0).then(|| since.plus_ms(lifetime_ms.unsigned_abs()));
-        self.authenticated = Some(Authenticated { mechanism, user, since, expires });
+        let reauthenticated = self.authenticated.is_some().then_some(since);
+        self.authenticated = Some(Authenticated { mechanism, user, reauthenticated, expires });
         self.step = Step::Complete;
         Ok(lifetime_ms)
     }
@@ -225,11 +228,11 @@ impl State {
         expires.is_some_and(|expires| monotonic() >= expires)
     }
 
-    /// Returns true if the session has an expiry time, and is old enough for re-authentication.
+    /// Returns true if the session has an expiry time, and was not renewed within the last second.
     fn may_authenticate_again(&self) -> bool {
         let authenticated = self.authenticated.as_ref().filter(|it| it.expires.is_some());
-        matches!(self.step, Step::Complete)
-            && authenticated.is_some_and(|it| it.since.elapsed_ms() >= MIN_REAUTHENTICATION_INTERVAL_MS)
+        let is_old = |since: Instant| since.elapsed_ms() >= MIN_REAUTHENTICATION_INTERVAL_MS;
+        matches!(self.step, Step::Complete) && authenticated.is_some_and(|it| it.reauthenticated.is_none_or(is_old))
     }
 }
 

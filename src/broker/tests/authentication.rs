@@ -137,12 +137,13 @@ async fn a_session_ends_unless_the_client_authenticates_again() {
         client::connect("127.0.0.1", port, &ChannelBuilder::default(), -1, deadline).await.unwrap();
     exchange(&lazy, &mut lazy_responses, &frame(1, &handshake)).await;
     exchange(&lazy, &mut lazy_responses, &authenticate(b"\0bob\0b")).await;
-    for _ in 0..2 {
+    // The first re-authentication may follow at once, each further one after a second.
+    for pause_ms in [0, 1_100, 1_100] {
         exchange(&requests, &mut responses, &frame(1, &handshake)).await;
         let response = exchange(&requests, &mut responses, &authenticate(b"\0bob\0b")).await;
         let response = SaslAuthenticateResponse::decode(&mut response.slice(5..), 2).unwrap();
         assert_eq!((response.error_code, response.session_lifetime_ms), (0, 1_500));
-        host::task::sleep(Duration::from_millis(1_100)).await;
+        host::task::sleep(Duration::from_millis(pause_ms)).await;
     }
     exchange(&requests, &mut responses, &frame(1, &handshake)).await;
     let response = exchange(&requests, &mut responses, &authenticate(b"\0admin\0a")).await;
