@@ -7,7 +7,7 @@ use maud::{DOCTYPE, Markup, html};
 use web::Request;
 
 /// The number of rows of a table on one page.
-const ROWS: usize = 200;
+const ROWS: usize = 100;
 
 /// The sections of the console, with their addresses.
 const SECTIONS: [(&str, &str); 8] = [

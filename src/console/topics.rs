@@ -1,11 +1,16 @@
 //! Topics and their partitions.
 
+use std::cmp::Reverse;
+
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, DescribedPartition, DescribedTopic, ListedTopic};
 use web::Request;
 
 use crate::layout::{self, Column, link};
 use crate::{Failure, activity, groups, required};
+
+/// The number of groups that the page of a topic shows.
+const MAX_GROUPS: usize = 20;
 
 pub async fn list(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
     let (topics, filter) = layout::filtered(request, queries::topics(&mut cluster).await?, |topic| &topic.name);
@@ -25,8 +30,10 @@ pub async fn list(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
 
 pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
     let mut topic = queries::topic(&mut cluster, required(request, "name")?, layout::shown(request)).await?;
-    let listed = queries::groups(&mut cluster).await?;
+    let mut listed = queries::groups(&mut cluster).await?;
     let lags = queries::lags(&mut cluster, &listed, Some(&topic.name)).await?;
+    listed.sort_by_cached_key(|group| Reverse(lags.get(&group.name)));
+    listed.truncate(MAX_GROUPS);
     let producers = activity::producers(&mut cluster, &topic).await;
     let (shown, pages) = layout::paged(request, std::mem::take(&mut topic.partitions));
     topic.partitions = shown;
@@ -41,6 +48,9 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
         (pages)
         h2 { "Groups that read it" }
         @if lags.is_empty() { p.quiet { "None has committed an offset." } } @else { (groups::table(&listed, &lags)) }
+        @if lags.len() > MAX_GROUPS {
+            p.quiet { "The " (MAX_GROUPS) " groups with the highest lag, of " (layout::number(lags.len() as i64)) "." }
+        }
         (producers)
         h2 { "Configurations" }
         @if topic.configs.is_empty() { p.quiet { "All have their default." } } @else { (configs(&topic)) }

@@ -1,6 +1,7 @@
 //! The connections of a command to the brokers of a cluster.
 
 mod channel;
+mod leader_cache;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -15,6 +16,7 @@ use wire::client::ClientRequest;
 
 use crate::error::{self, ToolError};
 use crate::options::Options;
+use leader_cache::LeaderCache;
 
 /// Timeout for connecting, and for each response. Longer than `TIMEOUT_MS`, so that the broker times out first.
 const TIMEOUT: Duration = Duration::from_secs(35);
@@ -33,6 +35,8 @@ pub struct Cluster {
     /// The addresses of the brokers, by node id.
     brokers: BTreeMap<i32, (String, u16)>,
     connections: BTreeMap<i32, Connection>,
+    /// Updated by [`Cluster::metadata`].
+    pub(crate) leaders: LeaderCache,
 }
 
 /// A kind of coordinator (`FindCoordinatorRequest.CoordinatorType`).
@@ -60,7 +64,14 @@ impl Cluster {
     /// No broker is reachable, or the login is rejected.
     pub async fn open(addresses: Vec<String>, channel: ChannelBuilder) -> Result<Self, ToolError> {
         let bootstrap = connect_to_first(&addresses, &channel).await?;
-        Ok(Self { channel, addresses, bootstrap, brokers: BTreeMap::new(), connections: BTreeMap::new() })
+        Ok(Self {
+            channel,
+            addresses,
+            bootstrap,
+            brokers: BTreeMap::new(),
+            connections: BTreeMap::new(),
+            leaders: LeaderCache::default(),
+        })
     }
 
     /// Sends a request to the broker of the first connection. If the connection is broken, it connects to another broker
@@ -124,6 +135,7 @@ impl Cluster {
         for broker in &response.brokers {
             self.brokers.insert(broker.node_id.0, (broker.host.to_string(), port(broker.port)?));
         }
+        self.leaders.update(&response, monotonic());
         Ok(response)
     }
 

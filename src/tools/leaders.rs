@@ -6,7 +6,7 @@ use host::clock::monotonic;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
-use kafka_protocol::messages::{self, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest};
+use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, MetadataRequest};
 use model::{ErrorCode, TopicName, TopicPartition};
 use wire::client::ClientRequest;
 
@@ -127,13 +127,15 @@ pub async fn call_leaders<R: ClientRequest, T>(
 ) -> Result<Results<T>, ToolError> {
     let mut missing: BTreeSet<TopicPartition> = partitions.into_iter().collect();
     let mut done = BTreeMap::new();
-    let deadline = deadline();
+    let (now, deadline) = (monotonic(), deadline());
+    if !missing.iter().all(|partition| cluster.leaders.is_fresh(partition, now)) {
+        refresh_leaders(cluster, &missing).await?;
+    }
     while !missing.is_empty() {
         let mut by_leader = BTreeMap::<i32, Vec<TopicPartition>>::new();
-        let leaders = leaders(cluster, &missing).await?;
         for partition in std::mem::take(&mut missing) {
-            match leaders.get(&partition) {
-                Some(leader) if *leader >= 0 => by_leader.entry(*leader).or_default().push(partition),
+            match cluster.leaders.leader(&partition) {
+                Some(leader) if leader >= 0 => by_leader.entry(leader).or_default().push(partition),
                 leader => {
                     let code = leader.map_or(ErrorCode::UnknownTopicOrPartition, |_| ErrorCode::LeaderNotAvailable);
                     done.insert(partition, Err(ToolError::Kafka { code: code.code(), message: None }));
@@ -171,26 +173,17 @@ pub async fn call_leaders<R: ClientRequest, T>(
         }
         if !missing.is_empty() {
             host::task::sleep(RETRY_INTERVAL).await;
+            refresh_leaders(cluster, &missing).await?;
         }
     }
     Ok(done)
 }
 
-async fn leaders(
-    cluster: &mut Cluster,
-    partitions: &BTreeSet<TopicPartition>,
-) -> Result<BTreeMap<TopicPartition, i32>, ToolError> {
+async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicPartition>) -> Result<(), ToolError> {
     let topics = by_topic(partitions).into_keys();
     let topics = topics.map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(&name)))).collect();
     let request = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
-    let topics = cluster.metadata(&request).await?.topics;
-    let leaders = topics.iter().flat_map(|topic| {
-        let leader = |partition: &messages::metadata_response::MetadataResponsePartition| {
-            (TopicPartition::new(name(topic), partition.partition_index), partition.leader_id.0)
-        };
-        topic.partitions.iter().map(leader)
-    });
-    Ok(leaders.collect())
+    cluster.metadata(&request).await.map(drop)
 }
 
 /// Returns for each partition the offset of the first record with at least the given timestamp, in milliseconds since the

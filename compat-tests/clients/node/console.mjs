@@ -119,16 +119,19 @@ async function moveReplicas () {
   console.log('moved replicas')
 }
 
-/** Opens all pages while the cluster has 10,000 partitions and 2,000 groups. */
+/** Opens all pages while the cluster has 10,000 partitions and 2,000 groups, and prints the median of five times. */
 async function openWidePages () {
   const paths = ['/', '/topics', '/topic?name=wide-0', '/records?topic=orders', '/groups', '/group?name=billing',
     '/replication', '/changes', '/controllers', '/transactions', '/clients', '/configs?type=topic&name=wide-0&all=1']
-  const times = {}
-  for (const path of [...paths, ...paths]) {
+  const samples = Object.fromEntries(paths.map(path => [path, []]))
+  for (const path of Array(5).fill(paths).flat()) {
     const start = performance.now()
     await open(path)
-    times[path] = Math.round(performance.now() - start)
+    samples[path].push(Math.round(performance.now() - start))
   }
+  const times = Object.fromEntries(paths.map(path => [path, samples[path].sort((a, b) => a - b)[2]]))
+  await open('/topic?name=wide-0')
+  await expect('The 20 groups with the highest lag')
   const [path, time] = Object.entries(times).reduce((a, b) => a[1] > b[1] ? a : b)
   console.log(`with 10,000 partitions and 2,000 groups the slowest page, ${path}, took ${time} ms: ${JSON.stringify(times)}`)
   // On an idle machine none takes 200 ms.

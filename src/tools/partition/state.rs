@@ -70,7 +70,7 @@ pub async fn read(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Ve
     let request = MetadataRequest::default()
         .with_topics(topics.map(|topics| topics.iter().map(named).collect()))
         .with_allow_auto_topic_creation(false);
-    let metadata = cluster.call(&request).await?;
+    let metadata = cluster.metadata(&request).await?;
     let mut partitions = BTreeMap::new();
     for topic in metadata.topics {
         let name = topic.name.map(|name| name.to_string()).unwrap_or_default();

@@ -1,0 +1,64 @@
+//! The leaders in recent Metadata responses, so that consecutive requests to leaders need only one lookup.
+
+use std::collections::BTreeMap;
+
+use host::clock::Instant;
+use kafka_protocol::messages::MetadataResponse;
+use model::{TopicName, TopicPartition};
+
+/// Time for which a leader is used without a new lookup, in milliseconds.
+const MAX_AGE_MS: u64 = 1_000;
+
+/// The leader of each partition, by topic.
+#[derive(Debug, Default)]
+pub struct LeaderCache(BTreeMap<TopicName, TopicLeaders>);
+
+#[derive(Debug)]
+struct TopicLeaders {
+    expires: Instant,
+    /// Node ids by partition number.
+    leaders: BTreeMap<i32, i32>,
+}
+
+impl LeaderCache {
+    /// Replaces the topics that a response contains.
+    pub fn update(&mut self, response: &MetadataResponse, now: Instant) {
+        for topic in &response.topics {
+            let Some(name) = &topic.name else { continue };
+            let leaders = topic.partitions.iter().map(|it| (it.partition_index, it.leader_id.0)).collect();
+            self.0.insert(name.as_str().into(), TopicLeaders { expires: now.plus_ms(MAX_AGE_MS), leaders });
+        }
+    }
+
+    /// Returns the last known leader of a partition, -1 if it had none; `None` if the partition is unknown.
+    pub fn leader(&self, partition: &TopicPartition) -> Option<i32> {
+        self.0.get(&partition.topic)?.leaders.get(&partition.partition.0).copied()
+    }
+
+    /// Returns true if the partition had a leader in a recent response.
+    pub fn is_fresh(&self, partition: &TopicPartition, now: Instant) -> bool {
+        self.0.get(&partition.topic).is_some_and(|topic| now < topic.expires)
+            && self.leader(partition).is_some_and(|leader| leader >= 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+
+    use super::*;
+    use crate::protocol::topic_name;
+
+    #[test]
+    fn only_recent_leaders_are_fresh() {
+        let partitions = [(0, 7), (1, -1)].map(|(index, leader): (i32, i32)| {
+            MetadataResponsePartition::default().with_partition_index(index).with_leader_id(leader.into())
+        });
+        let topic = MetadataResponseTopic::default().with_name(Some(topic_name("orders")));
+        let (mut cache, now) = (LeaderCache::default(), host::clock::monotonic());
+        cache.update(&MetadataResponse::default().with_topics(vec![topic.with_partitions(partitions.into())]), now);
+        let fresh = |now| [0, 1, 2].map(|index| cache.is_fresh(&TopicPartition::new("orders", index), now));
+        assert_eq!(fresh(now), [true, false, false]);
+        assert_eq!(fresh(now.plus_ms(MAX_AGE_MS)), [false; 3]);
+    }
+}
