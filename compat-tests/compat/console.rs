@@ -13,7 +13,7 @@ use super::clients::Installed;
 use super::harness::Harness;
 use super::metrics;
 use crate::bench::commits;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs};
+use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs, stopwatch};
 use crate::pause;
 use crate::raw::Connection;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
@@ -97,7 +97,9 @@ fn prepare(brokers: &str, folder: &Path) -> Result<()> {
 /// Writes records of a transaction that no coordinator knows.
 fn write_hanging(brokers: &str) -> Result<()> {
     let producer = Transactional::new("payments", PRODUCER_ID, 0);
-    let records = vec![NewRecord { timestamp: 1, key: b"key".to_vec(), value: None }; 2];
+    // Old enough to count as hanging, but not for retention, which first runs 30 seconds after the start.
+    let timestamp = i64::try_from(stopwatch::now_ms())? - 3_600_000;
+    let records = vec![NewRecord { timestamp, key: b"key".to_vec(), value: None }; 2];
     let options = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };
     let request = producer.produce("payments", 0, &records, options)?;
     let since = Stopwatch::start();

@@ -26,15 +26,8 @@ const INTEGRITY: &str =
 
 /// Options that need no packages beyond compilers, OpenSSL, curl, zlib, zstd and RapidJSON. Without RapidJSON, tests
 /// are skipped.
-const CONFIGURE: &[&str] = &[
-    "--enable-ssl",
-    "--disable-gssapi",
-    "--enable-curl",
-    "--disable-lz4-ext",
-    "--enable-zlib",
-    "--enable-zstd",
-    "--enable-static",
-];
+const CONFIGURE: &[&str] =
+    &["--enable-ssl", "--disable-gssapi", "--enable-curl", "--disable-lz4-ext", "--enable-zlib", "--enable-zstd"];
 /// Targets in build order. The default targets would build more than is needed.
 const MAKE: &[(&str, &str)] = &[("src", "librdkafka.a"), ("src-cpp", "librdkafka++.a"), ("tests", "test-runner")];
 

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use super::{REAUTHENTICATION_MS, SCRAM_CLIENT, openssl, program, with_fixtures, with_scram};
+use super::{SCRAM_CLIENT, openssl, program, with_fixtures, with_scram};
 use crate::compat::Entry;
 use crate::compat::harness::Harness;
 use crate::compat::options::Options;
@@ -80,7 +80,8 @@ fn with_tokens(layout: Layout) -> Layout {
         .with_listener("USERS", "SASL_PLAINTEXT", 0)
         .with("sasl.enabled.mechanisms", "OAUTHBEARER")
         .with("listener.name.users.oauthbearer.sasl.jaas.config", &module)
-        .with("connections.max.reauth.ms", REAUTHENTICATION_MS)
+        // The tests use tokens with half of this lifetime. Brokers permit one re-authentication per second.
+        .with("connections.max.reauth.ms", "20000")
 }
 
 /// Starts a cluster and runs the parts. `client` has the lines for the configuration of their clients.
