@@ -1,5 +1,5 @@
-//! `cargo x bench`: Ottla, Apache Kafka and the floor side by side. Contenders take turns in each round; the table
-//! has medians and ratios.
+//! `cargo x bench`: Ottla, Apache Kafka and the floor (a minimal broker, as a baseline) side by side. Contenders take
+//! turns in each round; the table has medians and ratios.
 
 pub mod commits;
 pub mod compaction;
@@ -28,7 +28,7 @@ pub use contender::Contender;
 use rows::{Plan, Row};
 use sheet::Sheet;
 
-/// Prints a table and writes it as JSON. With `--assert`, returns true if all aims are met.
+/// Prints a table and writes it as JSON. With `--assert`, returns true if all performance targets (aims) are met.
 ///
 /// `--quick` is small enough for every change, `--only produce,start` selects rows by the start of their names,
 /// `--against ottla,floor` selects contenders, `--rounds N` (3; quick 1), `--json FILE` (`target/bench.json`).

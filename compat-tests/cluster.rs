@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Starts the cluster, kills a node under load and restarts it. Returns true if no record was lost and all replicas
 /// are in sync again.
 ///
-/// `--nodes N` (3), `--port N`: clients connect to the ports N, N+2, ..., controllers use the ports between (9092),
+/// `--nodes N` (3), `--port N`: clients connect to the ports N, N+2, ..., controllers use the ports in between (9092),
 /// `--dir DIR`: keeps data and logs there, `--kill leader|follower|controller` (leader), `--stay`: the cluster runs
 /// until Ctrl-C afterwards, `--seconds N` of load before and after the kill (3).
 ///
@@ -145,7 +145,7 @@ fn list(ids: &[i32]) -> String {
     ids.join(", ")
 }
 
-#[expect(clippy::print_stdout, reason = "the story is for the person at the terminal")]
+#[expect(clippy::print_stdout, reason = "the output is for the person at the terminal")]
 fn say(text: &str) {
     println!("{text}");
 }

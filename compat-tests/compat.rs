@@ -36,11 +36,11 @@ use crate::kit::{Check, Report};
 use harness::Harness;
 use options::Options;
 
-/// A check in the list, before the selection.
+/// An available check, which the command line may or may not select.
 struct Entry {
     name: String,
-    /// The check starts brokers on its own directories, so it cannot run against a broker that is already running
-    /// elsewhere.
+    /// True if the check starts brokers on its own directories, so it cannot run against a broker that is already
+    /// running elsewhere.
     own_directory: bool,
     run: fn(&Harness, &str) -> Result<String>,
 }
@@ -95,7 +95,7 @@ pub fn compat(args: &[String]) -> Result<bool> {
         entries.iter().for_each(|entry| println!("{}", entry.name));
         return Ok(true);
     }
-    // The start time checks run alone, before the machine is busy.
+    // The checks of startup time run alone, before the machine is busy.
     let (timed, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.name.starts_with("start "));
     let harness = Harness::new(&options)?;
     let report = Report::default();

@@ -1,5 +1,5 @@
-//! `cargo x crash`: repeated SIGKILL under load. No acknowledged record may be lost, duplicated, or stored at another
-//! offset.
+//! `cargo x crash`: repeated SIGKILL under load. No acknowledged record may be lost, duplicated, or moved to a
+//! different offset.
 
 pub mod cluster;
 pub mod compaction;
@@ -197,7 +197,7 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
     let found = verify::verify_all(&mut connection, &loads)?;
     ensure!(
         found == loads.iter().map(Load::acknowledged).sum::<u64>(),
-        "{found} records in the log, but another number was acknowledged"
+        "{found} records in the log, but a different number was acknowledged"
     );
     if let Some(java) = java {
         say(&java.finish(&mut connection)?);

@@ -65,7 +65,7 @@ const PARTS: &[(&str, Part)] = &[
     ("consumers", consumer_groups::run),
     ("lifecycle", topic_lifecycle::run),
     ("generated", generated::run),
-    // The last part: its retention settings would delete the records of the others.
+    // Must run last: its retention settings would delete the records of the others.
     ("configs", configs::run),
 ];
 
@@ -116,8 +116,7 @@ pub fn retention(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares requests that only clients in other languages than Java send: compressed streams, and strings that are
-/// not UTF-8.
+/// Compares requests that only non-Java clients send: compressed streams, and strings that are not UTF-8.
 ///
 /// # Errors
 /// The same as for [`script`].
@@ -133,10 +132,9 @@ pub fn bytes(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares starts with unusual lines in `server.properties`.
+/// Compares broker startup with unusual lines in `server.properties`.
 ///
-/// # Errors
-/// Exit status or output differ.
+/// # Errors A broker does not start, or the brokers behave differently.
 pub fn starts(folder: &Path, judged: Kind) -> Result<String> {
     let expected = startup::run(Kind::Kafka, &folder.join("kafka"))?;
     let actual = startup::run(judged, &folder.join("judged"))?;
@@ -164,7 +162,7 @@ pub fn records(folder: &Path, judged: Kind, tools: &Tools) -> Result<String> {
     records::compare(&expected, &actual)
 }
 
-/// Compares the controller listeners of one node each.
+/// Compares the controller listeners of two single-node clusters.
 ///
 /// # Errors
 /// The same as for [`script`].
@@ -215,7 +213,7 @@ pub fn bearer_tokens(folder: &Path, judged: Kind, show: bool) -> Result<String> 
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares the rights that ACLs give to a user.
+/// Compares the permissions that ACLs grant to a user.
 ///
 /// # Errors
 /// The same as for [`script`].

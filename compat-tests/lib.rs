@@ -1,4 +1,4 @@
-//! Test suites that judge Ottla with real clients and with Apache Kafka beside it.
+//! Test suites that check Ottla with real clients and compare it with Apache Kafka.
 
 #![allow(missing_docs, reason = "test code with descriptive names; no other crate depends on it")]
 

@@ -1,11 +1,11 @@
-//! Sleeping for a fixed time: the clock alone paces an open-loop load.
+//! Fixed sleeps, for pacing a load and for polling.
 
 use std::time::Duration;
 
 use crate::kit::Stopwatch;
 
 /// Sleeps until the stopwatch shows `at`.
-#[expect(clippy::disallowed_methods, reason = "the pace of a load is what is wanted, not a state")]
+#[expect(clippy::disallowed_methods, reason = "sleeps pace a load or a polling loop")]
 pub fn until(watch: Stopwatch, at: Duration) {
     if let Some(left) = watch.left_of(at) {
         std::thread::sleep(left);

@@ -17,7 +17,7 @@ impl Rng {
         z ^ z >> 31
     }
 
-    /// Returns a number less than `n`, which is not 0.
+    /// Returns a number less than `n`, or 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
         self.next_u64() % n.max(1)
     }

@@ -9,7 +9,8 @@ use anyhow::Result;
 use crate::tally::{Failures, Tally};
 use crate::{compat_tests, fuzz, paths, setup, shell, tidy};
 
-/// Runs all steps, even after one has failed. The last lines are what the failed checks said, and `N passed, N failed`.
+/// Runs all steps, even after one has failed. Ends by printing the output of the failed checks and `N passed, N
+/// failed`. Returns true if all steps passed.
 ///
 /// # Errors
 /// If a program cannot be started.
@@ -37,11 +38,11 @@ pub fn everything() -> Result<bool> {
     Ok(run.total.is_green())
 }
 
-/// Steps so far.
+/// The results of the steps run so far.
 #[derive(Default)]
 struct Run {
     total: Tally,
-    /// Names of the failed steps, each with what its checks said.
+    /// Names of the failed steps, each with the output of its failed checks.
     failures: String,
 }
 
@@ -89,7 +90,7 @@ pub fn unit_tests(args: &[String], failures: &mut Failures) -> Result<Tally> {
     Ok(tally.with_exit(succeeded))
 }
 
-/// Applies clippy's fixes, and formats the code.
+/// Applies clippy's fixes, and formats the code. Returns true if both succeed.
 ///
 /// # Errors
 /// If cargo cannot be started.

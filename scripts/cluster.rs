@@ -33,13 +33,13 @@ pub fn cluster(args: &[String]) -> Result<bool> {
     let mut lines: Vec<Line> = Vec::new();
     let mut start = None;
     let succeeded = shell::watched(command, |text| {
-        // The first line comes when everything is built.
+        // Start the clock at the first line of output, to exclude the build time.
         let start = start.get_or_insert_with(Instant::now);
         lines.push(Line { after: start.elapsed(), text: text.to_owned() });
     })?;
     if succeeded {
         std::fs::write(&file, recording::svg("cargo x cluster", &lines))
-            .with_context(|| format!("{file}: no access"))?;
+            .with_context(|| format!("cannot write {file}"))?;
     }
     Ok(succeeded)
 }

@@ -31,7 +31,7 @@ pub fn run(command_name: &str, args: &[String], failures: &mut Failures) -> Resu
             Err(_) => println!("program: target/release/ottla, built with the profile `release`"),
         }
     }
-    // The load must come from optimized clients, or the tests would measure these.
+    // Use a release build: unoptimized load generators would be the bottleneck.
     let mut command = shell::cargo(&["run", "--quiet", "--release", "--package", "compat-tests", "--bin", "judge"])?;
     command.arg("--").arg(command_name).args(args);
     let mut last = None;

@@ -8,8 +8,8 @@ use crate::{paths, shell};
 
 const TARGETS: &[&str] = &["frame", "batch"];
 
-/// The compiler flags of cargo-fuzz, without the address sanitizer, which needs a nightly compiler. It is dispensable:
-/// only `host` has unsafe code, and libFuzzer measures memory by itself.
+/// The compiler flags of cargo-fuzz, without the address sanitizer, which needs a nightly compiler. The sanitizer is
+/// not needed: the fuzzed workspace crates have no unsafe code, and libFuzzer enforces its own memory limits.
 const FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares";
@@ -51,7 +51,7 @@ pub fn fuzz(args: &[String]) -> Result<Tally> {
             .arg(format!("-artifact_prefix={}/", artifacts.display()))
             // libFuzzer writes new inputs to the first folder, and only reads the second.
             .args([found, home.join("corpus").join(target)]);
-        // A dictionary of thousands of lines ends the output, which only matters after a crash.
+        // Log to a file, and print it only on failure: libFuzzer's output ends with a dictionary of thousands of lines.
         let output = home.join("target").join(format!("{target}.log"));
         run.stderr(std::fs::File::create(&output)?);
         let succeeded = shell::succeeds(run)?;

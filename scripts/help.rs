@@ -41,10 +41,10 @@ OTTLA_CACHE names the folder for downloads (~/.cache/ottla).",
 NAMES              only the checks whose names contain one of these words
 --list             print the names of the checks
 --all              run the slow checks too
---against kafka    judge Apache Kafka with the same checks
---address A        judge the broker that runs at HOST:PORT
+--against kafka    run the same checks against Apache Kafka
+--address A        test the broker running at HOST:PORT
 --threads N        run N checks at a time (2)
---show             print every output of the judged broker
+--show             print every output of the broker under test
 --page             write the results into docs/compatibility.md",
     },
     Chore {
@@ -56,7 +56,7 @@ NAMES              only the checks whose names contain one of these words
 --against A,B      only these of ottla, kafka and floor
 --rounds N         take the median of N rounds (3; 1 with --quick)
 --mib N            the size of the load; --seconds N its duration, --wide N the partitions in the row `wide`
---assert           fail if an aim is missed
+--assert           fail if a target is missed
 --json FILE        where the figures go (target/bench.json)",
     },
     Chore {
@@ -73,7 +73,7 @@ NAMES              only the checks whose names contain one of these words
 --session N        broker.session.timeout.ms of a cluster
 --quick            few rounds; --rounds N chooses the number, --seed N repeats a run
 --gib N            measure a restart with N GiB of log at the end
---against kafka    judge Apache Kafka
+--against kafka    test Apache Kafka instead
 --no-java          leave out Kafka's own producer
 --keep             keep the directory even if all is well",
     },
@@ -97,8 +97,8 @@ NAMES              only the checks whose names contain one of these words
 --quick            8 seconds; --seconds N chooses the duration (20), --seed N repeats a run
 --attack NAME      only this attack
 --connections N    attacking connections (200), besides --idle N idle ones (2000)
---mib N            the limit for resident memory (256); --max-ms N that for a normal client's wait (2000)
---against kafka    judge Apache Kafka",
+--mib N            the limit for resident memory (256); --max-ms N limits a normal client's wait (2000)
+--against kafka    test Apache Kafka instead",
     },
     Chore {
         name: "fuzz",

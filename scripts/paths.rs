@@ -12,7 +12,7 @@ pub fn checkout() -> Result<&'static Path> {
 }
 
 /// Returns the cache for jars and tools: `$OTTLA_CACHE`, else `$XDG_CACHE_HOME/ottla`, else `~/.cache/ottla`.
-/// `compat-tests` uses the same.
+/// `compat-tests` uses the same directory.
 pub fn cache() -> Result<PathBuf> {
     let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     if let Some(dir) = set("OTTLA_CACHE") {

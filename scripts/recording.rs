@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// The longest line, in characters. Longer ones continue on the next line.
 const COLUMNS: usize = 100;
-/// Size of a character in the font's usual width, and distance of lines.
+/// The character width and line height, in pixels.
 const CHARACTER: (usize, usize) = (8, 19);
 const MARGIN: usize = 16;
 

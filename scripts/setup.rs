@@ -20,7 +20,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("make", "make"),
     ("mkfs.ext4", "e2fsprogs"),
     ("npm", "npm"),
-    // netavark calls it for the networks of containers.
+    // netavark needs iptables for container networking.
     ("iptables", "iptables"),
     ("java", "openjdk-17-jdk-headless"),
     ("javac", "openjdk-17-jdk-headless"),
@@ -48,7 +48,7 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/lib/podman/netavark", "netavark"),
 ];
 
-/// The files and packages for the checks of Kerberos, which run with `--all`.
+/// The files and packages for the Kerberos checks, which run with `--all`.
 const KERBEROS: &[(&str, &str)] = &[
     ("/usr/bin/clang", "clang"),
     ("/usr/include/gssapi/gssapi_ext.h", "libkrb5-dev"),
@@ -61,8 +61,8 @@ const TOOLS: &[(&str, &str)] = &[("cargo-deny", "0.20.2")];
 
 const TARGET: &str = "x86_64-unknown-linux-musl";
 
-/// Installs missing programs, and returns whether everything is installed. With `for_all`, also what the checks need that
-/// run with `--all` only.
+/// Installs missing programs, and returns whether everything is installed. With `for_all`, also installs the packages
+/// that only `compat --all` needs.
 ///
 /// # Errors
 /// If an installed program cannot be started.

@@ -1,4 +1,4 @@
-//! Counts passed and failed checks, and remembers what the failed ones said.
+//! Counts passed and failed checks, and keeps the output of the failed ones.
 
 use std::fmt;
 use std::ops::AddAssign;
@@ -67,8 +67,8 @@ impl Failures {
     /// The number of lines that are kept.
     const MAX_LINES: usize = 200;
 
-    /// Reads the next line of a program's output. Its failures stand between a line `failures:` (cargo) or `-- NAME`
-    /// (`judge`) and the summary.
+    /// Reads the next line of a program's output. Failure details appear between a line `failures:` (cargo) or `--
+    /// NAME` (`judge`) and the summary.
     pub fn read(&mut self, line: &str) {
         if Tally::read(line).is_some() {
             self.is_inside = false;

@@ -1,4 +1,4 @@
-//! Throughput, latency and processor time of offset commits, beside those of small produce requests.
+//! Throughput, latency and processor time of offset commits, compared with those of small produce requests.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use super::contender::Running;
 use crate::kit::{Stopwatch, stopwatch};
 use crate::raw::{Connection, admin, batch, frames};
 
-/// The newest version with topic names and without a member epoch.
+/// The OffsetCommit version: the newest with topic names and without a member epoch.
 pub const COMMIT: i16 = 8;
-/// Time before the measurement, in milliseconds.
+/// Warm-up time, in milliseconds.
 const WARM_UP: u64 = 300;
-/// Time of the measurement, in milliseconds.
+/// Duration of the measurement, in milliseconds.
 const MEASURED: u64 = 1000;
 
 /// Measured request.
@@ -51,8 +51,7 @@ impl Measurement {
 
     /// Adds the result of another measurement.
     ///
-    /// # Errors
-    /// The histograms do not fit.
+    /// # Errors The histograms cannot be merged.
     pub fn add(&mut self, measurement: &Self) -> Result<()> {
         self.latency.add(&measurement.latency)?;
         self.seconds += measurement.seconds;

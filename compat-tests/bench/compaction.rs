@@ -19,8 +19,8 @@ use crate::rng::Rng;
 const BATCH: u64 = 1000;
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Compacts a log of so many keys, of which every fourth was written twice, and the same log compressed, `rounds`
-/// times.
+/// Measures the compaction of a log with `keys` keys, a quarter of them written twice: uncompressed and with lz4,
+/// `rounds` times each.
 ///
 /// # Errors
 /// A contender fails.
@@ -62,7 +62,7 @@ pub fn passes(dir: &Path, keys: u64, rounds: u64, contender: Contender, sheet: &
     Ok(())
 }
 
-/// Creates a topic that is not compacted yet, with segments of 4 MiB. Writes each key once, and then every fourth
+/// Creates a topic that is not compacted yet, with segments of 4 MiB. Writes each key once, and then a quarter of them
 /// again.
 ///
 /// # Errors

@@ -1,4 +1,4 @@
-//! Contenders of the benchmark. Each starts as its users start it, with the same `server.properties`.
+//! Contenders of the benchmark. Each is started the way its users would start it, with the same `server.properties`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -90,7 +90,7 @@ impl Site {
         self.node.address()
     }
 
-    /// Returns the directory of its files.
+    /// Returns the directory with the broker's configuration, data and log output.
     pub fn dir(&self) -> PathBuf {
         self.node.properties().with_file_name("")
     }

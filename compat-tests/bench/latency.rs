@@ -14,7 +14,7 @@ use crate::raw::{Connection, frames};
 /// Time before the measurement, while caches fill and JIT compilers start.
 const WARM_UP_MS: u64 = 1000;
 
-/// A load: records of 1 KiB per second into one partition, with acks=all.
+/// A load: `rate` records of 1 KiB per second into one partition, with acks=all.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace<'a> {
     pub topic: &'a str,

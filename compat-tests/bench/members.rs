@@ -18,14 +18,14 @@ use crate::pause;
 use crate::raw::connection::frame;
 use crate::raw::{Connection, admin};
 
-/// The newest version in which a member can join without an id.
+/// The JoinGroup version: the newest in which a member joins with a single request (before KIP-394).
 const JOIN: i16 = 3;
 const SYNC: i16 = 3;
 const HEARTBEAT: i16 = 3;
 const REBALANCE_IN_PROGRESS: i16 = 27;
 /// Subscription (version 0) to one topic.
 const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x06joined\xff\xff\xff\xff";
-/// Session timeout that no member exceeds while it waits for its turn.
+/// Session timeout, long enough that no member expires between its heartbeats.
 const SESSION_MS: i32 = 300_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Time between a member's heartbeats while its group forms.

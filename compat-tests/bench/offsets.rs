@@ -1,4 +1,4 @@
-//! Time that a restarted broker needs until it returns committed offsets, of which there are a million.
+//! Time that a restarted broker needs to load and serve a large number of committed offsets.
 
 use std::path::Path;
 use std::time::Duration;

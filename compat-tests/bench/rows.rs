@@ -31,12 +31,12 @@ pub const GIB: f64 = (1u64 << 30) as f64;
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     pub rounds: u64,
-    /// Data of each produce and consume row.
+    /// Data volume of each produce and consume row, in MiB.
     pub mib: u64,
     /// Duration of each latency row.
     pub seconds: u64,
     pub partitions: i32,
-    /// Number of partitions in a cluster that starts and loses a node.
+    /// Number of partitions in the `wide` row, which measures the startup and failover of a cluster.
     pub wide: i32,
     /// Number of members of the large group.
     pub members: usize,
@@ -185,7 +185,7 @@ fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], s
     for round in 0..plan.rounds {
         for row in rows {
             for it in &running {
-                // Data of earlier rows must not be written during the next one.
+                // Flush now, so that the writeback of earlier rows does not disturb the next one.
                 rustix::fs::sync();
                 one(it, *row, plan, &round.to_string(), sheet)
                     .with_context(|| format!("{}: {}", it.site.name.text(), row.name()))?;
@@ -230,7 +230,7 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         Row::One | Row::Twelve => load(it, &topic, partitions, plan.mib << 20, sheet)?,
         Row::Slow => percentiles(it, &topic, 1000, plan.seconds, sheet)?,
         Row::Fast => percentiles(it, &topic, 20_000, plan.seconds, sheet)?,
-        // Loads the broker itself, because other rows may not be selected.
+        // This row generates its own load, because it may be the only one selected.
         Row::Memory => memory_load(it, plan, &topic, has_topics)?,
         Row::Tls | Row::Start | Row::Groups | Row::Offsets | Row::Compaction | Row::Replicated | Row::Wide => (),
         Row::Throttled => {
@@ -307,7 +307,7 @@ fn percentiles(it: &Running, topic: &str, rate: u64, seconds: u64, sheet: &mut S
     Ok(())
 }
 
-/// Measures offset commits, and small produce requests beside them.
+/// Measures offset commits, and small produce requests for comparison.
 fn paces(it: &Running, topic: &str, seconds: u64, sheet: &mut Sheet) -> Result<()> {
     let groups = (0..MANY).map(|n| format!("committer-{n}"));
     let mut connection = Connection::open(&it.address())?;
@@ -321,7 +321,7 @@ fn paces(it: &Running, topic: &str, seconds: u64, sheet: &mut Sheet) -> Result<(
             (Operation::Produce(100), "produce of 100 B", Measurement::new()?),
             (Operation::Produce(1024), "produce of 1 KiB", Measurement::new()?),
         ];
-        // Short turns spread the load of other processes evenly over the compared requests.
+        // Alternate short measurements, so that noise from other processes affects all request types equally.
         for _ in 0..seconds.div_ceil(4) {
             for (what, _, measurement) in &mut rows {
                 measurement.add(&measure(it, topic, *what, clients)?)?;

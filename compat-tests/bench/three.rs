@@ -171,8 +171,7 @@ impl Three {
 
     /// Runs `act` for each of these nodes in parallel, with the node's address and its own argument.
     ///
-    /// # Errors
-    /// One of them fails.
+    /// # Errors `act` fails for a node.
     pub fn each<W: Sync, T: Send>(
         &self,
         works: &BTreeMap<i32, W>,

@@ -1,4 +1,4 @@
-//! A quiet client beside one that its quota throttles all the time.
+//! Latency of a quiet client while another client is constantly throttled by its quota.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,8 +10,8 @@ use crate::raw::quotas::{produce, set_quotas};
 
 const NOISY: &str = "noisy";
 
-/// Returns the 99th percentile of the quiet client's latencies in milliseconds, alone and beside the other one. The topic
-/// needs two partitions.
+/// Returns the 99th percentile of the quiet client's latencies in milliseconds, first alone and then alongside the
+/// throttled client. The topic needs two partitions.
 ///
 /// # Errors
 /// A client gets an error.

@@ -13,7 +13,7 @@ use crate::raw::{Connection, admin};
 
 /// Requests as the newest clients send them (KIP-890).
 const VERSIONS: Versions = Versions::TWO;
-/// The coordinator is loading, or the previous transaction is not complete.
+/// Retriable error codes: the coordinator is loading or unavailable, or the previous transaction is not complete.
 const RETRIED: [i16; 4] = [14, 15, 16, 51];
 const OPTIONS: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };
 /// Size of a record's value, in bytes.
@@ -78,7 +78,7 @@ fn produce(address: &str, topic: &str, partition: i32, records: usize, time: Dur
     Ok(commits)
 }
 
-/// Repeats a request at once while it has to wait for the previous transaction.
+/// Retries a request without backoff while its error is retriable.
 fn retry<T>(mut send: impl FnMut() -> Result<(i16, T)>) -> Result<T> {
     loop {
         let (code, response) = send()?;

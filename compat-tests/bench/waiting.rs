@@ -1,4 +1,5 @@
-//! Producers beside fetches that wait for many partitions: cost of appends that complete none of the fetches.
+//! Producers running while fetches are parked on many partitions: the cost of appends that complete none of the
+//! fetches.
 
 use std::time::Duration;
 

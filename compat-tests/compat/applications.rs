@@ -1,4 +1,4 @@
-//! Applications that use transactions, judged by their output: every input record takes effect exactly once.
+//! Applications that use transactions, verified by their output: every input record takes effect exactly once.
 
 mod connect;
 mod copier;

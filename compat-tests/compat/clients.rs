@@ -76,13 +76,13 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
 
 fn run_scenario(harness: &Harness, client: &Client, scenario: &'static str) -> Result<String> {
     let folder = harness.folder(&format!("client {} {scenario}", client.name))?;
-    // An external broker may have topics of an earlier run.
+    // The topic name is unique, because an external broker may still have topics from an earlier run.
     let topic = format!("client-{}-{scenario}-{}", client.name, now_ms());
     match scenario {
         "reconnect" => reconnect(harness, client, &topic, &folder).map(|()| String::new()),
         "sasl-ssl" | "mtls" => authenticate(harness, client, scenario, &topic, &folder).map(|()| String::new()),
-        // By default a member learns of a rebalance only after up to 5 s. With KIP-848 the broker sets the heartbeat
-        // interval.
+        // Shorten the heartbeat interval, which the broker sets with KIP-848: by default a member takes up to 5 s to
+        // learn of a rebalance.
         "group-848" => {
             let intervals = ["group.consumer.heartbeat.interval.ms", "group.consumer.min.heartbeat.interval.ms"];
             let layout = intervals.iter().fold(Layout::default(), |layout, key| layout.with(key, "300"));
@@ -135,7 +135,7 @@ fn reconnect(harness: &Harness, client: &Client, topic: &str, folder: &Path) -> 
     broker.stop().map(drop)
 }
 
-/// Lets the client log in, or show its certificate. Both sides verify each other.
+/// Runs a scenario in which the client authenticates with SASL or with its certificate. Both sides verify each other.
 fn authenticate(harness: &Harness, client: &Client, scenario: &str, topic: &str, folder: &Path) -> Result<()> {
     let login = if scenario == "mtls" { Login::Certificate } else { Login::Password };
     let secure = SecureNode::new(folder, Layout::default(), login)?;

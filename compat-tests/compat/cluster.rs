@@ -40,7 +40,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const IDLE_TIME: Duration = Duration::from_secs(3);
 const COORDINATOR_NOT_AVAILABLE: i16 = 15;
 
-/// The end of the names of checks whose nodes encrypt their connections and log in to each other.
+/// Name suffix of the checks whose nodes encrypt their connections and log in to each other.
 const SECURE: &str = "with TLS and logins";
 
 pub fn entries(options: &Options) -> Vec<Entry> {
@@ -177,7 +177,8 @@ impl ClusterTest<'_> {
     }
 
     /// Kills the node with the only replica of some groups' offsets. Their commits fail, FindCoordinator returns
-    /// COORDINATOR_NOT_AVAILABLE, and they continue from their offsets when the node is back.
+    /// COORDINATOR_NOT_AVAILABLE, and they continue from their offsets when the node is back. Returns the numbers of
+    /// stalled and of unaffected groups.
     fn kill_only_replica(&mut self, id: i32, before: &Partitions) -> Result<(usize, usize)> {
         let is_on_node = |timeline: &&Timeline| {
             before.get(&(OFFSETS.0.to_owned(), timeline.partition)).is_some_and(|it| it.leader == id)
@@ -245,7 +246,7 @@ impl ClusterTest<'_> {
         self.wait_for_responses(&self.timelines.iter().collect::<Vec<_>>(), at, when)
     }
 
-    /// Waits until each of these has a response to a request sent after `at`. Returns how long that took.
+    /// Waits until each timeline has a response to a request sent after `at`. Returns how long that took.
     fn wait_for_responses(&self, timelines: &[&Timeline], at: Duration, when: &str) -> Result<Duration> {
         let since = Stopwatch::start();
         loop {
@@ -271,7 +272,7 @@ impl ClusterTest<'_> {
         Connection::open(&self.nodes.server(running.context("no node runs")?)?.node.address())
     }
 
-    /// Waits until `holds` is true for all partitions of `__consumer_offsets`, as seen by another node than `not`.
+    /// Waits until `holds` is true for all partitions of `__consumer_offsets`, as seen by a node other than `not`.
     fn until(&self, what: &str, not: i32, holds: impl Fn(&state::PartitionState) -> bool) -> Result<Partitions> {
         let since = Stopwatch::start();
         let mut connection = self.connect_except(not)?;

@@ -1,4 +1,4 @@
-//! Log compaction: runs the same workload on Apache Kafka and on the judged broker, and compares what the cleaners
+//! Log compaction: runs the same workload on Apache Kafka and on the broker under test, and compares what the cleaners
 //! leave.
 
 mod log_text;

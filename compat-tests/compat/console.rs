@@ -61,7 +61,7 @@ fn create_groups(brokers: &str, topic: &str) -> Result<()> {
     for number in 0..GROUPS {
         let frame = commits::commit(&format!("group-{number}"), topic, 2 * number..2 * number + 5, 0)?;
         let since = Stopwatch::start();
-        // Only the coordinator accepts it.
+        // Try every broker: only the coordinator accepts the commit.
         while !connections.iter_mut().any(|it| it.exchange(frame.clone()).and_then(commits::check_committed).is_ok()) {
             ensure!(since.left_of(TIMEOUT).is_some(), "no broker accepts the offsets of group {number}");
         }
@@ -69,7 +69,7 @@ fn create_groups(brokers: &str, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// Runs a part of the script, and returns the times that it prints.
+/// Runs a part of the browser script, and returns the times that it prints.
 fn browse(console: &str, part: &str) -> Result<String> {
     let mut browser = Installed::Node("console").command()?;
     browser.arg(format!("http://{console}")).arg(part).args(std::env::var_os("OTTLA_SCREENSHOTS"));
@@ -97,13 +97,13 @@ fn prepare(brokers: &str, folder: &Path) -> Result<()> {
 /// Writes records of a transaction that no coordinator knows.
 fn write_hanging(brokers: &str) -> Result<()> {
     let producer = Transactional::new("payments", PRODUCER_ID, 0);
-    // Old enough to count as hanging, but not for retention, which first runs 30 seconds after the start.
+    // The timestamp is old enough for the transaction to count as hanging, but too recent for retention to delete it.
     let timestamp = i64::try_from(stopwatch::now_ms())? - 3_600_000;
     let records = vec![NewRecord { timestamp, key: b"key".to_vec(), value: None }; 2];
     let options = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };
     let request = producer.produce("payments", 0, &records, options)?;
     let since = Stopwatch::start();
-    // Only the leader accepts it.
+    // Try every broker: only the leader accepts the batch.
     while !brokers.split(',').any(|broker| {
         let response = Connection::open(broker).and_then(|mut connection| connection.call(9, &request));
         response.is_ok_and(|response| produced(&response).0 == 0)

@@ -1,5 +1,5 @@
-//! The image that takes the place of `apache/kafka` and `confluentinc/cp-kafka`: Testcontainers and a compose file use it
-//! unmodified.
+//! Checks of the drop-in replacement image for `apache/kafka` and `confluentinc/cp-kafka`: Testcontainers and a compose
+//! file use it unmodified.
 
 mod image;
 mod podman;
@@ -48,7 +48,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     entries
 }
 
-/// Runs a check with the image. A machine that cannot run containers is reported, and no failure.
+/// Runs a check with the image. If this machine cannot run containers, the check is reported as not run and passes.
 fn with_image(harness: &Harness, name: &str, check: impl FnOnce(&Podman) -> Result<String>) -> Result<String> {
     if harness.options.against == Kind::Kafka {
         return Ok("NOT RUN: the image is Ottla's".to_owned());
@@ -82,7 +82,7 @@ fn start(harness: &Harness, name: &str) -> Result<String> {
             };
             let started = podman.run(&["inspect", "--format", "{{.State.StartedAt}}", id])?;
             let millis = |text: &str| milliseconds(text).with_context(|| format!("no time in {text}"));
-            // Both times may be on either side of a full minute.
+            // The two times may straddle a minute boundary.
             took.push(Duration::from_millis((60_000 + millis(&ready)? - millis(&started)?) % 60_000));
             podman.run(&["rm", "--force", id])?;
         }
@@ -94,7 +94,7 @@ fn start(harness: &Harness, name: &str) -> Result<String> {
     })
 }
 
-/// Returns the milliseconds since the last full minute of a text that starts with date and time.
+/// Parses the timestamp at the start of `text`, and returns its milliseconds within the minute.
 fn milliseconds(text: &str) -> Option<u64> {
     let seconds = text.splitn(3, ':').nth(2)?;
     let end = seconds.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(seconds.len());

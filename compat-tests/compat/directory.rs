@@ -37,14 +37,14 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     for (writer, reader) in pairs {
         for quorum in ["dynamic", "static"] {
             for end in ["SIGTERM", "SIGKILL"] {
-                // By default, each quorum has one end.
+                // By default, each kind of quorum is tested with only one of the two signals.
                 if options.all || (quorum == "dynamic") == (end == "SIGKILL") {
                     entries.push(Entry::isolated(check_name(writer, reader, quorum, end), run));
                 }
             }
         }
         for end in ["SIGTERM", "SIGKILL"] {
-            // By default, each direction has one end.
+            // By default, each direction is tested with only one of the two signals.
             if options.all || (writer == kafka) == (end == "SIGTERM") {
                 let name = format!("directory with groups {} to {} and back, {end}", writer.name(), reader.name());
                 entries.push(Entry::isolated(name, groups::run));

@@ -1,5 +1,5 @@
-//! Resources shared by the checks of one run: the judged broker, Apache Kafka as the reference, and one JVM for Kafka's
-//! tools.
+//! Resources shared by the checks of one run: the broker under test (the "judged" broker), Apache Kafka as the
+//! reference, and one JVM for Kafka's tools.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use anyhow::{Result, anyhow};
 use super::options::Options;
 use crate::kit::{Broker, Cluster, Kind, Layout, Scratch, Tools};
 
-/// Starts each broker on first use.
+/// The shared resources. Each broker is started on first use.
 pub struct Harness {
     pub options: Options,
     pub tools: Tools,
@@ -22,7 +22,7 @@ pub struct Harness {
     folders: AtomicU32,
 }
 
-/// A started broker, or the error of its start.
+/// A started broker, or its startup error.
 type Started = OnceLock<Result<Target, String>>;
 
 /// A broker or cluster that the checks connect to.
@@ -36,7 +36,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// Returns the path of the log directories without their numbers, if the broker was started here.
+    /// Returns the path of the log directories without the `-N` suffix, if the broker was started here.
     pub fn log_dir_prefix(&self) -> Option<String> {
         let first = self.broker.as_ref()?.node().log_dirs().into_iter().next()?;
         first.to_str()?.strip_suffix("-0").map(str::to_owned)

@@ -130,8 +130,8 @@ fn acks(harness: &Harness, _: &str) -> Result<String> {
     for acks in ["-1", "1", "0"] {
         produce(address, "k-acks", &["-p", "0", "-X", &format!("acks={acks}")], "a\nb\n")?;
     }
-    // Records of acks=0 may still be in flight. The response to a later acks=1 request comes after them only on the
-    // same connection.
+    // Records of acks=0 may still be in flight. So the consumer waits for six records instead of stopping at the end of
+    // the log.
     let text =
         kcat(address, &["-C", "-q", "-t", "k-acks", "-p", "0", "-o", "beginning", "-c", "6", "-f", "%o%s "], b"")?
             .ok()?;

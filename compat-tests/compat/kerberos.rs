@@ -15,7 +15,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     is_selected(options).then(|| Entry::isolated("kerberos logins", logins)).into_iter().collect()
 }
 
-/// Returns true if checks may need Kerberos, as `cargo x compat` decides when it builds Ottla.
+/// Returns true if the Kerberos checks are selected. `cargo x compat` uses the same rule to build with `gssapi`.
 pub fn is_selected(options: &Options) -> bool {
     options.all || options.names.iter().any(|name| name.contains("kerberos"))
 }
@@ -69,15 +69,15 @@ fn logins(harness: &Harness, name: &str) -> Result<String> {
     clients.run("TopicCommand", &alice, &["--create", "--topic", "t"])?.ok()?;
     let create = ["--create", "--max-life-time-period", "-1"];
     let token = clients.run("DelegationTokenCommand", &alice, &create)?.ok()?;
-    ensure!(token.contains("User:ALICE"), "the rules make another name\n{token}");
-    // The client authenticates again several times.
+    ensure!(token.contains("User:ALICE"), "the rules map the principal to the wrong name\n{token}");
+    // The load lasts long enough for the client to re-authenticate several times.
     let load = ["--topic", "t", "--num-records", "600", "--throughput", "100", "--record-size", "100"];
     clients.run("ProducerPerformance", &alice, &load)?.ok()?;
 
     let bob = clients.login("bob", &kdc.add("bob")?, "kafka")?;
     let refused = clients.run("TopicCommand", &bob, &["--list"])?;
-    ensure!(refused.status != 0, "no rule makes a name of this principal, but it is accepted");
-    // The KDC gives a ticket for the other service, which this broker's key does not open.
+    ensure!(refused.status != 0, "no rule matches this principal, but it is accepted");
+    // The KDC issues a ticket for the other service, which this broker's key cannot decrypt.
     kdc.add("other/localhost")?;
     let wrong = clients.login("alice", &keytab, "other")?;
     let refused = clients.run("TopicCommand", &wrong, &["--list"])?;

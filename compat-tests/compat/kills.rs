@@ -1,4 +1,4 @@
-//! A cluster of three nodes, of which one after the other is killed and restarted while clients run.
+//! A cluster of three nodes, which are killed and restarted one at a time while clients run.
 
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -15,7 +15,7 @@ use crate::rng::Rng;
 /// Time between two kills.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Time until a killed node starts again, about as long as a JVM needs. With a node that is back at once, librdkafka
+/// Time until a killed node starts again, about as long as a JVM needs. If a node is back immediately, librdkafka
 /// reports its NOT_COORDINATOR to the application, and librdkafka's tests count that as a failure.
 const OUTAGE: Duration = Duration::from_secs(3);
 
@@ -43,7 +43,7 @@ pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Sen
     let mut rng = Rng::new(now_ms());
     let (result, kills) = std::thread::scope(|scope| {
         let work = scope.spawn(move || {
-            // Dropped at the end, also after a panic.
+            // Dropping the sender stops the kills, even if `work` panics.
             let _ended = ended;
             work()
         });

@@ -1,5 +1,5 @@
-//! The metrics of a cluster: the lag of a group equals the one that `kafka-consumer-groups` shows, and the metrics that a
-//! Java client pushes are among them.
+//! The metrics of a cluster: the lag of a group equals the one that `kafka-consumer-groups` shows, and the metrics that
+//! a Java client pushes are exported too.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -14,9 +14,9 @@ use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs};
 
 const TOPIC: &str = "measured";
 const GROUP: &str = "billing";
-/// Time limit for pages that change a moment after an event.
+/// Time limit for an event to show up in the metrics.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const TIMEOUT_OF_PAGE: Duration = Duration::from_secs(10);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub fn entries() -> Vec<Entry> {
     vec![Entry::isolated("metrics", run)]
@@ -37,7 +37,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         let input: String = (0..100).map(|n| format!("record {n}\n")).collect();
         programs::kcat(&brokers, &["-P", "-t", TOPIC, "-p", partition], input.as_bytes())?.ok()?;
     }
-    // More than two partitions have, so that all three get a committed offset.
+    // Consume more records than two partitions hold, so that all three get a committed offset.
     let consume = ["--topic", TOPIC, "--group", GROUP, "--from-beginning", "--max-messages", "220"];
     tool("org.apache.kafka.tools.consumer.ConsoleConsumer", &consume)?;
 
@@ -77,15 +77,14 @@ fn wait_for(cluster: &Cluster, text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns the metrics of each node.
+/// Scrapes the metrics of each node.
 fn pages(cluster: &Cluster) -> Result<Vec<String>> {
     addresses(cluster)?.iter().map(|address| get(address, "/metrics")).collect()
 }
 
 /// Returns the address of the HTTP server of each node.
 ///
-/// # Errors
-/// A node has not logged it.
+/// # Errors A node has not logged its address.
 pub fn addresses(cluster: &Cluster) -> Result<Vec<String>> {
     let address = |log: String| {
         let found = log.lines().find_map(|line| line.rsplit_once("metrics are served on http://")?.1.split('/').next());
@@ -96,7 +95,7 @@ pub fn addresses(cluster: &Cluster) -> Result<Vec<String>> {
 
 fn get(address: &str, path: &str) -> Result<String> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(TIMEOUT_OF_PAGE))?;
+    stream.set_read_timeout(Some(SCRAPE_TIMEOUT))?;
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;

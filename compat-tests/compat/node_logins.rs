@@ -1,5 +1,5 @@
-//! Three nodes that log in to each other with tokens or tickets, which are replaced while records are replicated. The
-//! producer logs in like them.
+//! Three nodes that log in to each other with tokens or tickets, which are refreshed while records are replicated. The
+//! producer logs in the same way.
 
 use anyhow::{Context, Result, ensure};
 
@@ -10,7 +10,7 @@ use crate::kit::authorization_server::{AUDIENCE, AuthorizationServer, PACKAGE, S
 use crate::kit::kdc::{Kdc, login_module};
 use crate::kit::{Cluster, Layout, Tools};
 
-/// The nodes replace their tokens several times during the check.
+/// Token lifetime, short enough that the nodes refresh their tokens several times during the check.
 const TOKEN_SECONDS: u64 = 8;
 
 pub fn entries(options: &Options) -> Vec<Entry> {
@@ -50,7 +50,8 @@ fn with_tickets(harness: &Harness, name: &str) -> Result<String> {
 }
 
 /// Starts a cluster in which all connections between nodes need a login, and lets it replicate records for a while.
-/// `logins` are keys of the mechanism on a listener, `common` those of the node. The producer has both.
+/// `logins` are properties that get a listener and mechanism prefix, `common` are node-wide properties. The producer
+/// gets both.
 fn replicate(
     harness: &Harness,
     name: &str,

@@ -9,12 +9,12 @@ pub struct Options {
     /// Selects the checks whose names contain one of these. Empty selects all.
     pub names: Vec<String>,
     pub against: Kind,
-    /// Address of a running broker to judge, instead of starting one.
+    /// Address of a running broker to test, instead of starting one.
     pub address: Option<String>,
     /// Runs the slow checks too.
     pub all: bool,
     pub list: bool,
-    /// Prints every output of the judged broker.
+    /// Prints every output of the broker under test.
     pub show: bool,
     /// Writes the tables of `docs/compatibility.md` from the results.
     pub page: bool,

@@ -10,8 +10,8 @@ use crate::kit::{Layout, Stopwatch};
 use crate::raw::quotas::{BATCH, CLIENT_ID, QUOTA, produce, set_quotas};
 use crate::raw::{Connection, admin, frames, split_batches};
 
-/// Kafka's rates are averages over 11 samples of a second. Within this window a client may send all that it is due at
-/// once, so only whole windows are measured.
+/// The quota window: Kafka averages rates over 11 one-second samples. A client may use a whole window's allowance in
+/// one burst, so only whole windows are measured.
 const WINDOW: Duration = Duration::from_secs(11);
 const TOLERANCE: f64 = 0.05;
 const TOPIC: &str = "quotas";
@@ -60,7 +60,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     })
 }
 
-/// Fetches the same records again and again. Returns their bytes, and the time.
+/// Fetches the same records repeatedly for `time`. Returns the bytes fetched and the elapsed time.
 fn consume(connection: &mut Connection, client_id: &str, time: Duration) -> Result<(usize, Duration)> {
     let (since, mut bytes, mut next) = (Stopwatch::start(), 0, 0);
     while since.left_of(time).is_some() {

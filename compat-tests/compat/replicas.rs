@@ -21,7 +21,7 @@ use crate::rng::Rng;
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 /// Time limit for a restarted node to rejoin the ISR, and for the tool to compare everything.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// Runs of the tool, which sometimes loses a response.
+/// Maximum number of runs of the tool, which sometimes loses a response.
 const ATTEMPTS: usize = 4;
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 /// Topics of this check with their number of partitions.
@@ -184,7 +184,7 @@ impl ReplicaTest<'_> {
         let first = split_batches(&bytes).next().context("no batch")?;
         let (last_offset, length) = (first.base + first.offsets - 1, first.bytes.len());
         let batch = bytes.get_mut(..length).context("no batch")?;
-        // The last byte of a value. After it comes the number of headers.
+        // Flip a bit in the last byte of the last value; only the header count follows it.
         *batch.iter_mut().nth_back(1).context("an empty batch")? ^= 1;
         update_crc(batch);
         std::fs::write(&path, &bytes)?;

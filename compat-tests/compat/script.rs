@@ -26,10 +26,10 @@ use crate::pause;
 use runner::ScriptRunner;
 pub use runner::sort_isr;
 
-/// Attempts per command. Apache Kafka's nodes respond from a metadata image that may be a moment old, so only a
+/// Attempts per command. Apache Kafka's nodes respond from a metadata image that may be slightly stale, so only a
 /// persistent difference counts.
 const ATTEMPTS: usize = 6;
-/// Minimum time for these attempts: `ottla` runs six times within one garbage collection of Apache Kafka.
+/// Minimum time for these attempts: `ottla` is fast enough to use them all up during one GC pause of Apache Kafka.
 const RETRY_TIME: Duration = Duration::from_secs(10);
 
 /// Runs the script line by line on both brokers and reports every output that differs.

@@ -27,20 +27,20 @@ const ISOLATED: &[(&str, &str)] = &[
     ("ottla quota", include_str!("../scripts/ottla-quota.txt")),
 ];
 
-/// Runs on a node with two log directories.
+/// The script that runs on a node with two log directories.
 const TWO_LOG_DIRS: (&str, &str) = ("tools log-dirs move", include_str!("../scripts/log-dirs-move.txt"));
 
-/// These run on brokers that let a transaction hang: they do not verify that its partitions belong to it.
+/// Scripts for brokers with partition verification disabled, so that a transaction can hang.
 const TRANSACTIONS: &[(&str, &str)] = &[
     ("tools transactions", include_str!("../scripts/transactions.txt")),
     ("ottla txn", include_str!("../scripts/ottla-txn.txt")),
 ];
 
-/// Run on brokers with an authorizer.
+/// Scripts for brokers with an authorizer.
 const ACLS: &[(&str, &str)] =
     &[("tools acls", include_str!("../scripts/acls.txt")), ("ottla acl", include_str!("../scripts/ottla-acl.txt"))];
 
-/// Each group runs on clusters of three nodes of its own, one script after the other.
+/// Sets of scripts. Each set runs in order on its own pair of three-node clusters.
 const CLUSTER: &[(&str, &[&str])] = &[
     (
         "tools cluster",
@@ -61,7 +61,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         .chain([Entry::isolated(TWO_LOG_DIRS.0, run_on_two_dirs)])
         .chain(TRANSACTIONS.iter().map(|(name, _)| Entry::isolated(*name, run_without_verification)))
         .chain(ACLS.iter().map(|(name, _)| Entry::isolated(*name, run_with_authorizer)))
-        // Takes two minutes, mostly until Apache Kafka detects a dead broker.
+        // Only with `--all`: these take two minutes, mostly waiting for Apache Kafka to detect a dead broker.
         .chain(CLUSTER.iter().filter(|_| options.all).map(|(name, _)| Entry::isolated(*name, run_on_clusters)))
         .collect()
 }

@@ -1,5 +1,5 @@
-//! Three nodes with the lines of `docs/security.md` for TLS and logins on all connections. Under load their certificates are replaced,
-//! and one node after the other is killed.
+//! Three nodes with the configuration from `docs/security.md` for TLS and logins on all connections. Under load their
+//! certificates are replaced, and the nodes are killed one at a time.
 
 use std::time::Duration;
 
@@ -24,14 +24,14 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
     let authority = Authority::new(&folder)?;
     authority.issue("node")?;
-    // Clients and nodes log in again and again.
+    // Make clients and nodes re-authenticate frequently.
     let layout = Layout::default().with("connections.max.reauth.ms", "3000");
     let mut layout = layout.with_listener("CLIENTS", "SASL_SSL", 0);
     for (key, value) in documented()? {
         let value = match value.as_str() {
             "node.pem" => folder.join("node-all.pem").display().to_string(),
             "ca.pem" => folder.join("ca.pem").display().to_string(),
-            // The judge looks after the nodes without a login.
+            // Keep a PLAINTEXT listener for the test harness's readiness checks.
             value if key == "listener.security.protocol.map" => format!("PLAINTEXT:PLAINTEXT,{value}"),
             value => value.to_owned(),
         };

@@ -1,4 +1,4 @@
-//! Start time: from the start of the process on an empty directory to the response to `kcat -L`.
+//! Startup time: from the start of the process on an empty directory to the response to `kcat -L`.
 
 use std::time::Duration;
 

@@ -25,7 +25,7 @@ use table::{Row, Verdict};
 const SUITES: &[&dyn Suite] =
     &[&rust_rdkafka::RustRdkafka, &kgo::Kgo, &librdkafka::CLASSIC, &librdkafka::CONSUMER, &librdkafka::CLUSTER];
 
-/// Longest time limit for which a test that is known to fail runs by default.
+/// A test that is known to fail runs by default only if its time limit is at most this.
 const SHORT: Duration = Duration::from_secs(60);
 
 /// Checks whose tests use transactions on three nodes, one of which is killed every 10 seconds.
@@ -36,7 +36,7 @@ const UNDER_KILLS_LIMIT: Duration = Duration::from_secs(900);
 
 /// A third-party test suite of a pinned version, built once into the cache.
 trait Suite: Sync {
-    /// Returns the name after `suite` in the names of checks.
+    /// Returns the suite's name, as used in check names: `suite NAME ...`.
     fn name(&self) -> &'static str;
 
     /// Returns the text of its list of tests, see [`table`].
@@ -83,7 +83,7 @@ struct CheckRun<'a> {
     limit: Duration,
     /// Number of brokers.
     brokers: usize,
-    /// Brokers are killed during the check.
+    /// True if brokers are killed during the check.
     under_kills: bool,
 }
 
@@ -120,7 +120,8 @@ fn is_selected(row: &Row, options: &Options) -> bool {
     }
 }
 
-/// Returns the port of the listener on which the clients of a suite log in. Its broker is shared by several checks.
+/// Returns the port of the listener on which the clients of a suite log in. The port is cached, because several checks
+/// share the broker.
 fn login_port(suite: &'static str) -> u16 {
     static PORTS: Mutex<BTreeMap<&str, u16>> = Mutex::new(BTreeMap::new());
     let mut ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
@@ -245,8 +246,8 @@ fn unexpected_outcome(row: &Row, outcome: Option<&Outcome>, against: Kind, path:
 }
 
 impl CheckRun<'_> {
-    /// Runs a program until it ends or reaches the time limit, and returns its output. Unless the command has a working
-    /// directory, it is the check's.
+    /// Runs a program until it ends or reaches the time limit, and returns its output. The working directory defaults
+    /// to the check's folder.
     fn finish(&self, mut command: Command) -> Result<String> {
         if command.get_current_dir().is_none() {
             command.current_dir(&self.folder);
@@ -261,7 +262,7 @@ impl CheckRun<'_> {
         self.folder.join("output")
     }
 
-    /// Returns the last lines of the program's output, and the path of all of it.
+    /// Returns the last lines of the program's output, and the path of the full log.
     fn last_output(&self) -> String {
         let text = std::fs::read(self.log()).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);

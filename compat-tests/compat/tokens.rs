@@ -57,7 +57,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     Ok(String::new())
 }
 
-/// Does the same with `ottla token`.
+/// Creates, lists, renews and expires a token with `ottla token`.
 fn run_ottla(address: &str, login: &Path) -> Result<()> {
     let login = login.display().to_string();
     let ottla = |args: &[&str]| {

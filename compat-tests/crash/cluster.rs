@@ -1,5 +1,5 @@
 //! `cargo x crash --cluster`: failures of nodes in a cluster of three under load. No acknowledged record may be lost,
-//! duplicated or stored at another offset. The output has the time for which each partition was unavailable.
+//! duplicated or moved to a different offset. The output shows how long each partition was unavailable.
 
 mod choice;
 mod consumer;
@@ -51,9 +51,9 @@ use test_run::TestRun;
 use timeline::{RequestKind, Timeline};
 
 const TOPIC: &str = "raw";
-/// Enough for each node to lead some.
+/// Number of partitions: enough for each node to lead some.
 const PARTITIONS: i32 = 6;
-/// `offsets.topic.num.partitions` has this default.
+/// The offsets topic and its default number of partitions.
 const OFFSETS: (&str, i32) = ("__consumer_offsets", 50);
 /// Topics of every test.
 const TOPICS: &[(&str, i32)] = &[(TOPIC, PARTITIONS), OFFSETS];
@@ -85,13 +85,13 @@ pub struct Plan {
     pub rounds: u64,
     /// Kind of failure; `None` runs all kinds in turn.
     pub act: Option<Act>,
-    /// Runs transactions beside the other load, and verifies their history.
+    /// Runs transactions alongside the other load, and verifies their history.
     pub transactions: bool,
     /// Additional configuration for every node.
     pub keys: Vec<(String, String)>,
 }
 
-/// Runs all kinds of failures. Network cuts and full disks need nodes with another setup, and so run on clusters of
+/// Runs all kinds of failures. Network cuts and full disks need nodes with a different setup, and so run on clusters of
 /// their own.
 ///
 /// # Errors
@@ -350,7 +350,7 @@ impl Cluster<'_> {
             total += load.acknowledged();
             ensure!(
                 found.len() as u64 == load.acknowledged(),
-                "{} records in the log, but another number was acknowledged",
+                "{} records in the log, but a different number was acknowledged",
                 found.len()
             );
         }

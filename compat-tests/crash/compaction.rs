@@ -134,7 +134,8 @@ fn verify(connection: &mut Connection, loads: &[Load]) -> Result<usize> {
     Ok(records)
 }
 
-/// Produces for at least `least`, and kills the broker when a file of the aimed stage appears.
+/// Produces for at least `least`, and kills the broker when a file of the targeted compaction stage appears, or two
+/// seconds later.
 fn load_and_kill(
     running: Running,
     loads: &mut [Load],

@@ -10,8 +10,8 @@ use crate::kit::dump_log::{self, Compacted};
 /// Number of files in one call of the tool.
 const AT_ONCE: usize = 50;
 
-/// Runs DumpLogSegments on the log directory. Offsets may be missing in partitions that the cleaner's checkpoint
-/// lists, and in the topics in `and`.
+/// Runs DumpLogSegments on the log directory. Offsets may be missing in partitions that the cleaner's checkpoint lists,
+/// and in the topics listed in `and` (name and partition count).
 ///
 /// # Errors
 /// The tool reports a fault; the error has its line.

@@ -1,4 +1,4 @@
-//! Kafka's VerifiableProducer, idempotent, beside the test's own producers during all kills.
+//! Kafka's VerifiableProducer, idempotent, running alongside the test's own producers during all kills.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::raw::Connection;
 pub const TOPIC: &str = "java";
 const TIMEOUT: Duration = Duration::from_secs(150);
 
-/// Retries for the whole test; by default the tool does not retry.
+/// Producer configuration that keeps retrying for the whole test; by default the tool does not retry.
 const CONFIG: &str = "enable.idempotence=true\nretries=2147483647\ndelivery.timeout.ms=3600000\nmax.block.ms=600000\n\
     request.timeout.ms=10000\nlinger.ms=0\nreconnect.backoff.ms=20\nreconnect.backoff.max.ms=100\n";
 
@@ -42,8 +42,7 @@ impl Producer {
 
     /// Stops the tool, and compares the topic with the acknowledgements that it printed.
     ///
-    /// # Errors
-    /// The first record that is lost, duplicated, out of order, or at another offset than acknowledged.
+    /// # Errors The first record that is lost, duplicated, out of order, or not at its acknowledged offset.
     pub fn finish(self, connection: &mut Connection) -> Result<String> {
         self.process.terminate(TIMEOUT)?;
         let output = std::fs::read_to_string(&self.output)?;

@@ -86,15 +86,15 @@ pub fn last_records(batches: &[StoredBatch], tombstones: bool) -> Result<BTreeMa
     Ok(last)
 }
 
-/// Returns the oldest valid last record of each key, given the number of acknowledged records.
+/// Returns the number of each key's last acknowledged record. The log may hold a newer, unacknowledged one.
 pub fn expected(producer: usize, acknowledged: u64) -> Last {
     (0..acknowledged).map(|n| (key_and_tombstone(producer, n).0, n)).collect()
 }
 
 /// Compares a partition with the acknowledgements of its producers.
 ///
-/// # Errors
-/// The first key whose last value is lost or outdated, or the first record at another offset than acknowledged.
+/// # Errors The first key whose last value is lost or outdated, or the first record that is not at its acknowledged
+/// offset.
 pub fn verify(batches: &[StoredBatch], loads: &[&Load]) -> Result<()> {
     let mut last_records = last_records(batches, true)?;
     for load in loads {

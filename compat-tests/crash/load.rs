@@ -55,7 +55,7 @@ pub struct Load {
     acks: Vec<(u64, u64, i64)>,
     /// Number of acknowledged records, for other threads.
     progress: Arc<AtomicU64>,
-    /// An error response that no running broker may send.
+    /// Description of an unexpected error response, which fails the test.
     pub fault: Option<String>,
 }
 
@@ -162,8 +162,8 @@ impl Load {
         self.pending.len()
     }
 
-    /// Returns the unacknowledged batch with this index, counted from the oldest. A new one is made if `index` is
-    /// their number.
+    /// Returns the unacknowledged batch with this index, counted from the oldest. Creates a new batch if `index` equals
+    /// [`Load::pending`].
     ///
     /// # Errors
     /// The batch cannot be made.
@@ -176,8 +176,7 @@ impl Load {
 
     /// Marks the oldest unacknowledged batch as acknowledged at this offset.
     ///
-    /// # Errors
-    /// There is none.
+    /// # Errors No batch is pending.
     pub fn acknowledge(&mut self, offset: i64) -> Result<()> {
         let done = self.pending.pop_front().context("a response without a request")?;
         self.acks.push((done.first, done.count, offset));
@@ -194,8 +193,8 @@ impl Load {
         self.acks.retain(|(_, _, base)| *base < end);
     }
 
-    /// Continues after the last of this producer's records that are left, which have these offsets. Nothing is sent
-    /// again.
+    /// Resumes after this producer's last surviving record. `offsets` are the offsets of all its surviving records.
+    /// Nothing is sent again.
     pub fn resume_after(&mut self, offsets: &[i64]) {
         for offset in offsets.iter().skip(usize::try_from(self.acknowledged()).unwrap_or(usize::MAX)) {
             self.acks.push((self.acknowledged(), 1, *offset));
@@ -219,7 +218,7 @@ pub fn raw(number: usize, first: u64, count: u64, producer: Producer, rng: &mut 
     let values: Vec<Vec<u8>> = (first..first + count)
         .map(|n| {
             let mut value = format!("{number}:{n}:").into_bytes();
-            value.extend(rng.bytes(dice_len(n)));
+            value.extend(rng.bytes(value_len(n)));
             value
         })
         .collect();
@@ -227,6 +226,6 @@ pub fn raw(number: usize, first: u64, count: u64, producer: Producer, rng: &mut 
 }
 
 /// Returns the length of a value: mostly 40 bytes, sometimes 1,000.
-fn dice_len(n: u64) -> usize {
+fn value_len(n: u64) -> usize {
     if n.is_multiple_of(16) { 1000 } else { 40 }
 }

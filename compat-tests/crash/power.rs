@@ -81,7 +81,8 @@ impl Act {
     }
 }
 
-/// Returns the file systems on which power cuts can be simulated here. Each has been tested to lose unsynced writes.
+/// Returns the file systems on which power cuts can be simulated here. Verifies first that each really loses unsynced
+/// writes.
 pub fn file_systems(dir: &Path, rng: &mut Rng) -> Result<Vec<FileSystem>> {
     let kinds = FileSystem::all();
     ensure!(!kinds.is_empty(), "there is neither mkfs.ext4 nor mkfs.xfs");

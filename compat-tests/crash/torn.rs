@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use crate::raw::split_batches;
 use crate::rng::Rng;
 
-/// Appends such bytes to the active segment of a partition. Returns a description of them.
+/// Appends a torn write to the active segment of a partition. Returns a description of it.
 ///
 /// # Errors
 /// The partition has no segment.
@@ -32,7 +32,7 @@ pub fn tail(partition: &Path, rng: &mut Rng) -> Result<&'static str> {
         bytes.truncate(1 + rng.index(bytes.len() - 1));
         "a partial batch"
     } else {
-        // After the length fields of the header, so that only the CRC reveals the damage.
+        // Flip a bit after the CRC field, so that only the CRC reveals the damage.
         let at = 21 + rng.index(bytes.len() - 21);
         if let Some(byte) = bytes.get_mut(at) {
             *byte ^= 0x10;

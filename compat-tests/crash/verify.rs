@@ -30,8 +30,7 @@ pub fn read(connection: &mut Connection, topic: &str, partition: i32) -> Result<
 
 /// Verifies the records of all producers in both partitions. Returns the number of records.
 ///
-/// # Errors
-/// The first record that is lost, duplicated, out of order, or at another offset than acknowledged.
+/// # Errors The first record that is lost, duplicated, out of order, or not at its acknowledged offset.
 pub fn verify_all(connection: &mut Connection, loads: &[Load]) -> Result<u64> {
     let mut total = 0;
     for partition in 0..PARTITIONS {
@@ -85,8 +84,8 @@ mod tests {
     use super::super::load::RAW;
     use super::*;
 
-    /// Verifies a log. Producers 0 and 1 have sent four and two records; three of them are acknowledged at the
-    /// offsets 0, 1 and 3, and one at 2.
+    /// Verifies a log. Producers 0 and 1 have sent four and two records; producer 0 has acknowledgements for offsets 0,
+    /// 1 and 3, producer 1 for offset 2.
     fn check(log: &[&str]) -> Result<(), String> {
         let loads =
             [Load::remembered(RAW, 0, 4, vec![(0, 2, 0), (2, 1, 3)]), Load::remembered(RAW, 1, 2, vec![(0, 1, 2)])];

@@ -1,5 +1,5 @@
-//! Random ACLs and questions, decided by Apache Kafka's own `StandardAuthorizer` in a JVM and by Ottla's. The lines of
-//! both audit logs must be equal.
+//! Random ACLs and authorization requests, decided by Apache Kafka's own `StandardAuthorizer` in a JVM and by Ottla's.
+//! The lines of both audit logs must be equal.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
@@ -40,7 +40,7 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
     let mut next = |any: bool| -> Result<String> {
         loop {
             let line = answers.next().context("the JVM has ended")?.with_context(|| process.log_tail())?;
-            // A question about any resource also asks about single ones.
+            // `authorizeByResourceType` also authorizes individual resources; skip those audit lines.
             if !any || line.starts_with("any ") {
                 return Ok(line);
             }

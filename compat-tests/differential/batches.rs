@@ -1,4 +1,4 @@
-//! Record batches with any fault for Produce requests, and record batches of Fetch responses as text.
+//! Builds arbitrarily malformed record batches for Produce requests, and formats fetched batches as text.
 
 use std::fmt::Write as _;
 use std::io::{Read, Write};

@@ -16,9 +16,9 @@ use crate::kit::{Kind, Layout, port, stopwatch};
 
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
-/// Apache Kafka's broker makes a token for itself, too.
+/// JAAS option for the token that Apache Kafka's broker creates for itself.
 const LOGIN: &str = "unsecuredLoginStringClaim_sub=\"broker\"";
-/// The client's answer to the reason of a rejection.
+/// The message with which a client acknowledges the server's error challenge (RFC 7628).
 const CONFIRMATION: &[u8] = b"\x01";
 
 /// The messages of the clients, each with a label. Both brokers get the same ones.
@@ -155,7 +155,7 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, messages: &Messa
                 let request = SaslAuthenticateRequest::default().with_auth_bytes(Bytes::copy_from_slice(token));
                 client.send_sorted(label, 2, &request, |it| {
                     is_rejected = !it.auth_bytes.is_empty();
-                    // Half a minute more or less is the time since the token was made.
+                    // Round to minutes: the remaining lifetime depends on the time since the token was created.
                     it.session_lifetime_ms = (it.session_lifetime_ms + 30_000) / 60_000;
                 })?;
                 if !is_rejected {

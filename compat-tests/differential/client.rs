@@ -29,7 +29,7 @@ use crate::schema::{Schemas, Value};
 /// A topic whose configuration is changed to see that the broker has applied all earlier changes.
 pub const BARRIER_TOPIC: &str = "zz-barrier";
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// A change is sent again if it is not applied by then.
+/// Time after which a configuration change that has not been applied is sent again.
 const RETRY_AFTER: Duration = Duration::from_secs(3);
 
 /// A request and its response as text.
@@ -136,7 +136,7 @@ impl Client {
         self.user = None;
     }
 
-    /// Sends further requests to the listener without a login.
+    /// Switches back to the default listener, which requires no login.
     pub fn log_out(&mut self) {
         self.connection = None;
         self.user = None;
@@ -264,7 +264,7 @@ impl Client {
         keep: impl Fn(&str) -> bool,
     ) -> Result<()> {
         let body = frame(0, layout, request)?;
-        // After the length, the header and the client id "judge". A flexible header ends with its tagged fields.
+        // Skip the length, the header and the client id "judge". A flexible header ends with its tagged fields.
         let body = body.get(19 + usize::from(R::header_version(layout) == 2)..).unwrap_or_default();
         self.send_body(label, R::KEY, version, body, |value| {
             let mut lines = value.lines();
@@ -296,7 +296,8 @@ impl Client {
         let lines = match self.exchange(bytes)? {
             None => vec!["closed".to_owned()],
             Some(response) => {
-                // The correlation id, and tagged fields in all flexible headers but that of ApiVersions (KIP-511).
+                // Skip the header: the correlation id, plus tagged fields in all flexible headers but that of
+                // ApiVersions (KIP-511).
                 let header =
                     if response_schema.flexible.has(version) && key != ApiVersionsRequest::KEY { 5 } else { 4 };
                 match response_schema.read(response.get(header..).unwrap_or_default(), version) {
@@ -454,13 +455,13 @@ impl Client {
             MetadataRequest::default().with_topics(Some(vec![requested])).with_allow_auto_topic_creation(false);
         let response = self.call(12, &request)?;
         let id = response.topics.first().map_or(Uuid::nil(), |topic| topic.topic_id);
-        // The id gets its placeholder now, the same one on both sides.
+        // Assign the id's placeholder now, so that it is the same for both brokers.
         self.normalizer.normalize(&id.to_string());
         Ok(id)
     }
 
-    /// Waits until the broker has applied all earlier changes of the metadata: Apache Kafka's broker is behind its
-    /// controller for a moment. Two changes of a configuration are made and awaited, since the first may be visible
+    /// Waits until the broker has applied all earlier changes of the metadata: Apache Kafka's broker lags slightly
+    /// behind its controller. Two changes of a configuration are made and awaited, since the first may be visible
     /// before the consequences of earlier ones.
     ///
     /// # Errors

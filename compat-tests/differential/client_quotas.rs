@@ -8,11 +8,11 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::client::Client;
 
-/// Types and names.
+/// A quota entity: pairs of entity type and name, where `None` is the default entity.
 type Entity = &'static [(&'static str, Option<&'static str>)];
 /// Keys and values; `None` removes a quota.
 type Quotas = &'static [(&'static str, Option<f64>)];
-/// Types, match types and names.
+/// The components of a DescribeClientQuotas filter: entity type, match type and name.
 type Filter = &'static [(&'static str, i8, Option<&'static str>)];
 
 const ALICE: Entity = &[("user", Some("alice"))];
@@ -91,7 +91,7 @@ pub fn run(client: &mut Client) -> Result<()> {
         describe_all(client, label)?;
     }
     describe(client)?;
-    // Later parts would be throttled.
+    // Remove all quotas, or later parts of the script would be throttled.
     let keys: Quotas = &[
         ("producer_byte_rate", None),
         ("consumer_byte_rate", None),

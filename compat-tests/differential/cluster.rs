@@ -203,11 +203,11 @@ fn log_dirs(client: &mut Client) -> Result<()> {
             let request = DescribeLogDirsRequest::default().with_topics(topics);
             client.send_sorted(label, v, &request, |it| {
                 for dir in &mut it.results {
-                    // Both brokers share the disk with other programs.
+                    // Compare only the sign of the disk sizes: other programs use the same disk.
                     (dir.total_bytes, dir.usable_bytes) = (dir.total_bytes.signum(), dir.usable_bytes.signum());
                     dir.topics.sort_by(|a, b| a.name.cmp(&b.name));
                     dir.topics.iter_mut().for_each(|it| it.partitions.sort_by_key(|it| it.partition_index));
-                    // Encoders differ by some bytes for the same records, and the log cleaner may have run.
+                    // Skip compressed and compacted topics: their sizes depend on the encoder and on the log cleaner.
                     let packed = |name: &str| {
                         ["pc-", "o", "p-zstd", "p-none", "p-compact"].iter().any(|it| name.starts_with(it))
                     };

@@ -48,7 +48,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Creates the topics.
+/// Creates the topics whose configurations are described and altered.
 pub fn prepare(client: &mut Client) -> Result<()> {
     client.create(&[
         topic("c-plain", 1),

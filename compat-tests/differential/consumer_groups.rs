@@ -434,7 +434,7 @@ fn offsets(client: &mut Client) -> Result<()> {
     }
     client.send("without an epoch", 9, &OffsetFetch(fetch(group, Some("a"), -1)))?;
     client.send("without a member", 9, &OffsetFetch(fetch(group, None, 2)))?;
-    // The member has not seen the new epoch yet. It may still commit with its own.
+    // The member has not seen the new epoch yet. It may still commit with its previous epoch.
     send(client, "revokes partitions", &owns(heartbeat(group, "a", 2), &[(id, &[0, 1])]))?;
     client.send("at the previous epoch", 9, &OffsetCommit(commit(group, "a", 2, 20)))?;
     client.send("at the previous epoch", 9, &OffsetFetch(fetch(group, Some("a"), 2)))?;

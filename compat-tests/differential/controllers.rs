@@ -96,7 +96,7 @@ fn metadata_log(client: &mut Client, cluster: &str, current_epoch: i32) -> Resul
             };
             client.send_sorted(label, v, &request, |response| {
                 for part in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                    // Log positions and epochs depend on the moment.
+                    // Mask log positions and epochs, which depend on timing.
                     part.records = None;
                     // The metadata log has no transactions: null and empty mean the same.
                     part.aborted_transactions = None;

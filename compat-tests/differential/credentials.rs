@@ -1,5 +1,5 @@
-//! AlterUserScramCredentials and DescribeUserScramCredentials, and what a node answers that requires no login, has no
-//! authorizer and issues no delegation tokens.
+//! AlterUserScramCredentials and DescribeUserScramCredentials, and the responses of a node that requires no login, has
+//! no authorizer and issues no delegation tokens.
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -18,9 +18,9 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::client::Client;
 
-/// Users with the numbers of their SCRAM mechanisms.
+/// Credentials to delete: user and SCRAM mechanism code.
 type Deletions = &'static [(&'static str, i8)];
-/// Users with the numbers of their SCRAM mechanisms, and iterations.
+/// Credentials to set: user, SCRAM mechanism code and iterations.
 type Upsertions = &'static [(&'static str, i8, i32)];
 
 pub fn run(client: &mut Client) -> Result<()> {
@@ -97,7 +97,7 @@ fn describe(client: &mut Client) -> Result<()> {
         let request = DescribeUserScramCredentialsRequest::default().with_users(users);
         client.send_sorted(label, 0, &request, |it| {
             it.results.sort_by(|a, b| a.user.cmp(&b.user));
-            // Apache Kafka returns the mechanisms in an order that depends on the start of its JVM.
+            // Apache Kafka returns the mechanisms in an order that varies between JVM runs.
             it.results.iter_mut().for_each(|user| user.credential_infos.sort_by_key(|info| info.mechanism));
         })?;
     }

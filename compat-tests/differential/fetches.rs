@@ -49,7 +49,7 @@ pub fn each_offset(client: &mut Client, topic: &str, when: &str) -> Result<()> {
     Ok(())
 }
 
-/// Number of batches in the topic.
+/// Number of batches that [`write_indexed`] writes.
 const INDEXED: i64 = 30;
 
 /// Returns a request with the topic's name or id, as the version needs.

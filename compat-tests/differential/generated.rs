@@ -11,7 +11,7 @@ use crate::schema::{Field, FieldType, Schema, Schemas, Value};
 /// The topic in the requests, created again if a request has deleted it.
 const TOPIC: &str = "sh";
 
-/// The API keys of the script. An API that is served and not here fails the check.
+/// The keys of the APIs for which requests are generated.
 pub const APIS: &[i16] = &[
     0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 19, 20, 21, 22, 23, 29, 32, 33, 35, 37, 42, 43, 44, 45, 46, 47, 55,
     57, 60, 61, 64, 68, 69, 74, 75,
@@ -30,7 +30,7 @@ pub struct Names<'a> {
     pub transactional_id: &'a str,
 }
 
-/// The values of a request.
+/// Specifies how to fill in the fields of a generated request.
 #[derive(Clone, Copy)]
 struct Fill<'a> {
     version: i16,
@@ -64,14 +64,14 @@ pub fn run(client: &mut Client) -> Result<()> {
             });
             fills.extend(paths.iter().map(|path| (format!("{path} null"), Fill { elements: 1, null: path, ..known })));
             for (label, fill) in fills {
-                // Nor does it respond to AlterConfigs with a resource twice.
+                // Apache Kafka never responds to AlterConfigs with a duplicate resource.
                 if *key == 33 && fill.elements == 2 {
                     continue;
                 }
                 let body = schema.write(&group(&schema.fields, fill, ""), version)?;
                 client.send_body(&label, *key, version, &body, |response| {
                     let mut lines = sorted(response).lines();
-                    // Both brokers share the disk with other programs.
+                    // Ignore the free disk space: other programs use the same disk.
                     lines.retain(|line| !line.contains("usablebytes: "));
                     lines
                 })?;
@@ -136,7 +136,7 @@ fn value(field: &Field, fill: Fill<'_>, path: &str) -> Value {
         return Value::Null;
     }
     match (&field.kind, field.name.as_str()) {
-        // 0 would mean no response, a replica, or no time to wait.
+        // The default of 0 would mean no response (acks), a follower (replica id) or an immediate timeout.
         (_, "Acks" | "ReplicaId") => Value::Int(-1),
         (_, "TimeoutMs") => Value::Int(10_000),
         (FieldType::Text, _) if fill.names.of(field).is_some() => text(field, fill),

@@ -11,7 +11,8 @@ pub fn run(client: &mut Client) -> Result<()> {
     for (name, version) in
         [("judge", "1.0"), ("", ""), ("bad name!", "1.0"), ("judge", "-1"), ("-judge", "1"), ("a.b-c", "v1.0-x")]
     {
-        // Another check compares the list of APIs. This one is about the names that are rejected.
+        // Another check compares the list of APIs. This one tests which client software names and versions are
+        // rejected.
         for v in 3..=4 {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(s(name))
@@ -27,14 +28,14 @@ pub fn run(client: &mut Client) -> Result<()> {
     for v in 0..=2 {
         client.send_sorted("", v, &ApiVersionsRequest::default(), |it| it.api_keys.retain(|api| api.api_key == 18))?;
     }
-    // A request header: API key, version, correlation id 7, null client id.
+    // A request header: API key, version, correlation id (overwritten on sending), null client id.
     let header =
         |key: i16, version: i16| [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7, 0xff, 0xff]].concat();
     for version in [5, 99, i16::MAX, -1, i16::MIN] {
         client.send_bytes(&format!("ApiVersions {version}"), &[header(18, version), vec![0]].concat())?;
     }
-    // One version below and one above those of each API. Brokers do not serve the APIs of controllers, and no broker
-    // serves a version that is still in development.
+    // One version below and one above the supported range of each API. Brokers do not serve the APIs of controllers,
+    // and no broker serves a version that is still in development.
     for request in Schemas::kafka()?.all().filter(|schema| schema.role == "request") {
         let (Some(key), versions) = (request.key, request.versions) else { continue };
         // ApiVersions has its own cases above.

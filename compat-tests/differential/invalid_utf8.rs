@@ -7,16 +7,16 @@ use super::client::Client;
 use super::{generated, groups};
 use crate::schema::{Schemas, Value};
 
-/// Placeholder while the request is encoded, as long as the bytes that replace it.
+/// Placeholder for strings during encoding. It has the same length as the bytes that replace it.
 const MARK: &str = "a-mark-of-17-long";
-/// A byte that never occurs, an invalid continuation byte, incomplete sequences of two, three and four bytes, half a
-/// surrogate pair, and an overlong zero.
+/// A byte that never occurs in UTF-8, an invalid continuation byte, incomplete sequences of two, three and four bytes,
+/// half a surrogate pair, and an overlong zero.
 const BYTES: &[u8; MARK.len()] = b"a\xff\xc3(\xe2\x82b\xf0\x9f\xa6c\xed\xa0\x80\xc0\x80d";
 
 pub fn run(client: &mut Client) -> Result<()> {
     // Waits for the coordinators of all partitions of the offsets topic, since the group ids below hash to any of them.
     groups::requests::wait_for_coordinators(client, &["a", "b", "c", "d"])?;
-    // An InitProducerId request with a string belongs to a transaction.
+    // Skip InitProducerId: its only string is the transactional id, which would make it transactional.
     for key in generated::APIS.iter().filter(|key| **key != 22) {
         let schema = Schemas::kafka()?.of(*key, "request")?;
         let version = schema.versions.max;

@@ -110,10 +110,10 @@ fn patterns() -> &'static [Regex; 5] {
             "[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}",
             // A member id as the coordinator of consumer groups generates it.
             r#"((?:member_id|leader): "|\bMember )([A-Za-z0-9_-]{22})("| is )"#,
-            // Timestamps of today, and those close to the smallest.
+            // Present-day timestamps, and timestamps close to `i64::MIN`.
             r"\b1[78][0-9]{11}\b|-92233702[0-9]{11}\b",
             r"\bsession_?id: [1-9][0-9]*",
-            // Apache Kafka's message has the request with its buffers.
+            // Apache Kafka's error message contains a dump of the request and its buffers.
             r"Request Request\(.*\) needs",
         ]
         .map(|pattern| Regex::new(pattern).unwrap())

@@ -66,7 +66,7 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
         for time in TIMES {
             let parts: Vec<(i32, i64)> = (0..4).map(|part| (part, *time)).collect();
             client.send_sorted(&format!("{when} time {time}"), v, &list_offsets("o", &parts), by_index)?;
-            // The timestamps are those of the appends, so the clock decides which batch has the largest.
+            // Skip MAX_TIMESTAMP: with LogAppendTime, the result depends on the clock.
             if *time == -3 {
                 continue;
             }
@@ -118,7 +118,7 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
     Ok(())
 }
 
-/// Apache Kafka's response has rejected partitions first and the others in no order.
+/// Sorts the partitions: Apache Kafka returns rejected ones first and the rest in arbitrary order.
 fn by_index(it: &mut ListOffsetsResponse) {
     it.topics.iter_mut().for_each(|it| it.partitions.sort_by_key(|it| it.partition_index));
 }

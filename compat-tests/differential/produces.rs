@@ -249,12 +249,12 @@ fn versions(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Apache Kafka has the partitions of a request in a hash map, so the response is in no order.
+/// Sorts the partitions: Apache Kafka returns them in hash map order.
 fn by_index(it: &mut ProduceResponse) {
     it.responses.iter_mut().for_each(|it| it.partition_responses.sort_by_key(|it| it.index));
 }
 
-/// Batches that are stored as sent, and those that are recompressed or get other timestamps.
+/// Batches that are stored as sent, and those that are recompressed or get new timestamps.
 fn recompression(client: &mut Client) -> Result<()> {
     for target in ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"] {
         for times in ["CreateTime", "LogAppendTime"] {

@@ -50,7 +50,7 @@ pub fn epoch(client: &mut Client) -> Result<i32> {
     Ok(response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.leader_epoch).max().unwrap_or(-1))
 }
 
-/// Hides the leader and the log positions, which depend on the moment.
+/// Hides the leader and the log positions, which depend on timing.
 pub fn hide_positions(response: &mut DescribeQuorumResponse) {
     response.nodes.sort_by_key(|it| it.node_id);
     for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
@@ -93,7 +93,7 @@ pub fn features(client: &mut Client) -> Result<()> {
         ] {
             for kind in if v == 0 { &[1][..] } else { &[1, 2, 3, 0, 9] } {
                 for downgrade in if v == 0 { &[false, true][..] } else { &[false] } {
-                    // Version 0 has no `ValidateOnly`.
+                    // Version 0 has no `ValidateOnly`, so skip downgrades, which would take effect.
                     if v == 0 && *downgrade && label != "unknown" {
                         continue;
                     }

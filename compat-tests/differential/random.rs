@@ -93,7 +93,7 @@ fn shrink(
     let cuts = cuts.flat_map(|size| (0..=len - size).rev().step_by(size).map(move |at| (at, size)));
     let shorter = cuts.map(|(at, size)| [&actions[..at], &actions[at + size..]].concat());
     let simpler = SIMPLIFICATIONS.iter().flat_map(|change| {
-        // All actions at once first: the difference may depend on two equal ones.
+        // Try simplifying all actions at once first: the difference may depend on two equal ones.
         let all = actions.iter().map(|action| change(action).unwrap_or_else(|| action.clone())).collect();
         let one = |at: usize| {
             let mut changed = actions.to_vec();
@@ -187,8 +187,8 @@ fn run_both(sides: &mut (Client, Client), topic: &str, compacted: bool, actions:
 fn run_actions(client: &mut Client, topic: &str, compacted: bool, actions: &[Action]) -> Result<Vec<Step>> {
     let policy = if compacted { "compact" } else { "delete" };
     client.create(&[topic_with(topic, 1, &[("cleanup.policy", policy)])])?;
-    // For a partition without records, Ottla requires the base sequence 0 of a producer's first batch, Apache Kafka
-    // accepts any (KAFKA-15591).
+    // Write one record first: on an empty partition Ottla requires a producer to start at sequence 0, whereas Apache
+    // Kafka accepts any sequence (KAFKA-15591).
     client.send("first", 9, &produce(topic, 0, draft(&[0]).bytes()?)).map(drop)?;
     let mut session = (0, 0);
     for action in actions {

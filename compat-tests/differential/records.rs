@@ -85,7 +85,7 @@ fn strip_volatile(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             for (name, value) in fields.iter_mut() {
-                // 0 and -1 mean that there is none.
+                // Keep 0 and -1, which mean that the field is unset.
                 if VOLATILE_FIELDS.contains(&name.as_str()) && value.as_i64().is_some_and(|it| it != 0 && it != -1) {
                     *value = Value::from("SOME");
                 } else {
@@ -107,8 +107,8 @@ fn strip_volatile(value: &mut Value) {
     }
 }
 
-/// Replaces base64 ids of topics and members with one placeholder. The responses have shown that they are the right
-/// ones.
+/// Replaces base64 ids of topics and members with one placeholder. The ids themselves are verified when responses are
+/// compared.
 fn ids(line: &str) -> String {
     let is_part = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     let mut out = String::new();
@@ -128,9 +128,8 @@ fn ids(line: &str) -> String {
 
 /// Compares the records of all partitions.
 ///
-/// # Errors
-/// Partitions differ in their records or the order of them. The order of neighbours of one type does not count: Apache
-/// Kafka writes the members of one decision in the order of a hash map.
+/// # Errors The records of a partition or their order differ. The order of adjacent records of the same type is
+/// ignored: Apache Kafka writes the member records of one operation in hash map order.
 pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
     ensure!(expected.keys().eq(actual.keys()), "partitions {:?} against {:?}", expected.keys(), actual.keys());
     let (mut faults, mut all) = (Vec::new(), 0);
@@ -158,8 +157,8 @@ pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
 
 fn ordered(records: &[OffsetsRecord]) -> Vec<String> {
     let mut lines = Vec::new();
-    // Tombstones are one type: if several members leave at once, all records of one are deleted before those of the
-    // next.
+    // All tombstones count as one type: if several members leave at once, all records of one are deleted before those
+    // of the next.
     let kind =
         |it: &OffsetsRecord| if it.line.ends_with("value null") { "deleted".to_owned() } else { it.kind.clone() };
     for run in records.chunk_by(|one, next| kind(one) == kind(next)) {

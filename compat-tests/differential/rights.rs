@@ -24,7 +24,7 @@ use crate::kit::{Kind, Layout, port};
 use crate::pause;
 use crate::schema::Schemas;
 
-/// The user whose rights are tested. Clients without a login, and the node itself, may do everything.
+/// The user whose permissions are tested. Clients without a login, and the node itself, may do everything.
 const USER: &str = "alice";
 const PRINCIPAL: &str = "User:alice";
 const TOPIC: &str = "sh";
@@ -34,10 +34,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// APIs of the broker that are not among the generated requests of the main script.
 const MORE_APIS: &[i16] = &[24, 25, 26, 27, 28, 30, 31, 34, 38, 39, 40, 41, 48, 49, 50, 51, 65, 66];
-/// ApiVersions and the two of SASL, which need no rights.
+/// ApiVersions and the two SASL APIs, which need no authorization.
 const FREE_APIS: &[i16] = &[17, 18, 36];
 
-/// Numbers of resource types, pattern types, operations and permission types (`AclBinding`).
+/// Wire codes of resource types, pattern types, operations and permission types (`AclBinding`).
 const TOPICS: i8 = 2;
 const GROUPS: i8 = 3;
 const CLUSTER: i8 = 4;
@@ -223,7 +223,8 @@ fn create_coordinators(client: &mut Client) -> Result<()> {
         }
         let group = client.call(5, &group)?.groups.first().map(|it| it.error_code);
         let transaction = client.call(0, &transaction)?.transaction_states.first().map(|it| it.error_code);
-        // GROUP_ID_NOT_FOUND is no error in this version; the other is TRANSACTIONAL_ID_NOT_FOUND.
+        // Once loaded, DescribeGroups v5 returns no error for an unknown group, and DescribeTransactions returns
+        // TRANSACTIONAL_ID_NOT_FOUND.
         if (group, transaction) == (Some(0), Some(105)) {
             return Ok(());
         }
@@ -232,7 +233,7 @@ fn create_coordinators(client: &mut Client) -> Result<()> {
     }
 }
 
-/// Sends one request of each API, and those whose response depends on what else the user may see.
+/// Sends one request of each API, plus requests whose responses are filtered by the user's permissions.
 fn attempts(client: &mut Client, names: Names<'_>) -> Result<()> {
     for operations in [false, true] {
         for topics in [None, Some(vec![TOPIC, "other", "missing"])] {

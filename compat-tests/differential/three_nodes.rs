@@ -134,7 +134,7 @@ fn cluster_metadata(client: &mut Client, at: &str) -> Result<()> {
             MetadataRequest::default().with_topics(Some(requested.to_vec())).with_allow_auto_topic_creation(v < 4);
         client.send_sorted(at, v, &request, |response| {
             response.brokers.sort_by_key(|it| it.node_id);
-            // Any running broker.
+            // Mask the controller id, which can be any running broker.
             response.controller_id = BrokerId(response.controller_id.0.signum());
             for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 partition.isr_nodes.sort();
@@ -181,7 +181,8 @@ fn partition_requests(client: &mut Client, at: &str) -> Result<()> {
             for epoch in [-1, 0, 5] {
                 let part = fetch_partition(partition, 0).with_current_leader_epoch(epoch);
                 let label = format!("{at} {topic}-{partition} epoch {epoch}");
-                // Followers learn the high watermark a moment later; with one replica, the records are there.
+                // With three replicas, fetch out of range: followers learn the high watermark late, so the response to
+                // a valid offset would depend on timing.
                 let part = if topic == "r1" { part } else { part.with_fetch_offset(1 << 40) };
                 for v in [9, 11, 12, 13, 16, 17, 18] {
                     let mut request = fetch(topic, vec![part.clone()]);
@@ -191,7 +192,7 @@ fn partition_requests(client: &mut Client, at: &str) -> Result<()> {
                     client.send_sorted(&label, v, &request, |response| {
                         for part in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
                             part.records = None;
-                            // The number of earlier requests does not matter.
+                            // Mask the offsets, which depend on the number of earlier requests.
                             part.high_watermark = part.high_watermark.signum();
                             part.last_stable_offset = part.last_stable_offset.signum();
                         }

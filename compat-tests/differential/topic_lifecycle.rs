@@ -20,7 +20,7 @@ const TOPIC: &str = "life";
 
 /// A fetch session with topic names and one with topic ids.
 struct Sessions {
-    /// Version, session id, epoch of the next request, id of the first topic.
+    /// Version, session id, epoch of the next request, the topic's id before it is recreated.
     each: [(i16, i32, i32, Uuid); 2],
 }
 
@@ -91,7 +91,7 @@ fn delete_topic(client: &mut Client) -> Result<()> {
 /// Sends every request about offsets, for the topic with this name and this id.
 fn read_everything(client: &mut Client, when: &str, id: Uuid) -> Result<()> {
     for time in [-1, -2, -3, -4, -5, 0, 100, 150, 151, 250, 301, 401, 501, 1_000] {
-        // The clock decides which timestamp from the broker is the largest.
+        // Skip MAX_TIMESTAMP once the log has LogAppendTime batches: the result depends on the clock.
         if ["after configuration changes", "all records deleted"].contains(&when) && time == -3 {
             continue;
         }
@@ -141,7 +141,7 @@ impl Sessions {
         Ok(Self { each })
     }
 
-    /// Fetches from each session three times: a change is in one response, an error in each.
+    /// Fetches from each session three times: a change must appear in only one response, an error in all of them.
     fn fetch(&mut self, client: &mut Client, when: &str) -> Result<()> {
         for (v, session, epoch, _) in &mut self.each {
             for n in 0..3 {
@@ -155,7 +155,7 @@ impl Sessions {
     }
 }
 
-/// Each change of a configuration holds for the next batch, and for no earlier one.
+/// Each change of a configuration applies to the next batch, but not to earlier ones.
 fn change_configs(client: &mut Client, sessions: &mut Sessions) -> Result<()> {
     let large = || draft(&[100; 30]).with(|it| it.records[0].value = Some(vec![b'v'; 300]));
     for (key, value) in [

@@ -27,7 +27,7 @@ const GROUP: &str = "in a transaction";
 const TRANSACTIONAL: i16 = 0x10;
 const LIMIT: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// A transactional id with the producer id and epoch that its next request has.
+/// A transactional id with the producer id and epoch to use in its next request.
 #[derive(Clone)]
 struct Producer {
     id: String,
@@ -195,7 +195,8 @@ fn observe(client: &mut Client, when: &str, producer: &Producer) -> Result<()> {
     Ok(())
 }
 
-/// Runs a transaction with each API in this version, as far as it has it. Version 5 uses transaction version 2.
+/// Runs a transaction with each API in this version, or in its newest if that is lower. Version 5 uses transaction
+/// version 2.
 fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     let transactional_id = format!("version {version}");
     settle(client, &transactional_id)?;

@@ -160,7 +160,7 @@ impl Attacker {
                 stream.write_all(&many)?;
                 keep_open(rng, stop);
             }
-            // A handshake that stops somewhere, with a part that is changed or repeated.
+            // A TLS ClientHello that is truncated, corrupted or repeated.
             "handshake" => {
                 let mut hello = CLIENT_HELLO.to_vec();
                 match rng.below(4) {
@@ -170,7 +170,7 @@ impl Attacker {
                         hello[at] = hello[at].wrapping_add(1 + u8::try_from(rng.below(255))?);
                     }
                     2 => hello = hello.repeat(20),
-                    // Another protocol.
+                    // A plaintext Kafka request instead of TLS.
                     _ => hello = self.seeds[rng.index(self.seeds.len())].clone(),
                 }
                 stream.write_all(&hello)?;

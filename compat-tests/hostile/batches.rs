@@ -15,7 +15,8 @@ const NUMBERS: [i32; 9] = [-1, 0, 1, 2, i32::MIN, i32::MAX, 1 << 20, 0x7fff, 61]
 pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
     let honest = || batch([&b"one"[..], b"two", b"three"], None, 1_700_000_000_000);
     Ok(match rng.below(8) {
-        // A wrong number in the header: length, magic, attributes, offsets or record count.
+        // A wrong number in the header: length, leader epoch, last offset delta, timestamps, producer id, sequence or
+        // record count.
         0..=2 => {
             let mut batch = honest()?;
             let at = [8, 12, 23, 27, 35, 43, 53, 57][rng.index(8)];
@@ -65,7 +66,7 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
             batch
         }
         _ => {
-            // Decompression takes time of honest clients too, so few attacks use these.
+            // A decompression bomb. These are rare, because decompression takes CPU time away from honest clients.
             let (codec, bytes) = &bombs[rng.index(bombs.len())];
             batch_with_payload(*codec, bytes, 1, None, 1)?
         }

@@ -1,4 +1,5 @@
-//! `cargo x hostile --costly`: valid but expensive requests, beside honest clients that must get prompt responses.
+//! `cargo x hostile --costly`: valid but expensive requests, alongside well-behaved ("honest") clients that must get
+//! prompt responses.
 
 mod client;
 mod fill;
@@ -36,15 +37,17 @@ use nodes::{LeaderState, Nodes};
 const KILL_ABOVE_KIB: u64 = 3 << 20;
 /// Time limit for a broker to finish requests whose clients have left.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Share of the machine that other processes may use before the limit for honest clients is raised.
+/// Share of the machine that other processes may use before the latency limit for honest clients is raised.
 const OTHERS_SHARE: f64 = 0.1;
-/// Factor by which the limit grows: it is multiplied by 1 + `EXCUSE` * the share of other processes.
-const EXCUSE: f64 = 40.0;
+/// Scales the latency limit on a busy machine: the limit is multiplied by 1 + `LOAD_FACTOR` * the share of other
+/// processes.
+const LOAD_FACTOR: f64 = 40.0;
 /// Waits of this length or more are never attributed to a pause of the machine.
-const NO_ACCIDENT: Duration = Duration::from_secs(1);
+const MAX_STALL: Duration = Duration::from_secs(1);
 /// Words in the log of a program that crashes, in Rust or Java.
 const FATAL: [&str; 3] = ["panicked at", "memory allocation", "OutOfMemoryError"];
-/// Number of clients at a time. Honest clients need processor time too, and the machine may have only two processors.
+/// Number of concurrent attacking clients. Honest clients need processor time too, and the machine may have only two
+/// processors.
 const CLIENTS: usize = 2;
 const CREATION: &str = "20,000 unknown topics, to be created";
 const WAITING: &str = "512 fetches of 1,000 partitions that wait";
@@ -175,7 +178,7 @@ impl CostlyTest {
         self.nodes.wait_in_sync(honest::TOPIC)
     }
 
-    /// Sends each burst from each client, to one broker after the other or `to_all`.
+    /// Sends each burst from each client: to every broker if `to_all`, otherwise to one, chosen round-robin.
     fn bursts(&mut self, bursts: &[Burst], to_all: bool) -> Result<(Measured, Responses)> {
         let sum = Mutex::new(Responses::default());
         let limit = self.limits.limit;
@@ -307,7 +310,7 @@ impl CostlyTest {
         let mut figures = format!("honest wait {} ms, {mib} MiB, then {kept}; {remark}", longest.as_millis());
         let mut limit = self.limits.longest;
         if measured.others > OTHERS_SHARE {
-            limit = limit.mul_f64(1.0 + EXCUSE * measured.others);
+            limit = limit.mul_f64(1.0 + LOAD_FACTOR * measured.others);
             figures += &format!("; others used {:.0}% of the machine", measured.others * 100.0);
         }
         // Apache Kafka's figures are reported, but not checked.
@@ -350,11 +353,12 @@ impl CostlyTest {
         self.check_limits(&measured, &format!("joined in {:.1} s", took.as_secs_f64()))
     }
 
-    /// Repeats a measurement once if an honest client waited too long: the machine may have paused, but hardly twice.
+    /// Repeats a measurement once if an honest client waited too long: the machine may have paused, but is unlikely to
+    /// do so twice.
     fn retry_once<T>(&mut self, act: impl Fn(&mut Self) -> Result<(Measured, T)>) -> Result<(Measured, T)> {
         let first = act(self)?;
-        let may_be_accident = first.0.longest > self.limits.longest && first.0.longest < NO_ACCIDENT;
-        if may_be_accident { act(self) } else { Ok(first) }
+        let may_be_stall = first.0.longest > self.limits.longest && first.0.longest < MAX_STALL;
+        if may_be_stall { act(self) } else { Ok(first) }
     }
 
     /// Requests more topics than one metadata change may create. Like Kafka's controller, the broker rejects changes

@@ -7,7 +7,7 @@ use crate::rng::Rng;
 pub fn mutated(frame: &[u8], rng: &mut Rng) -> Vec<u8> {
     let mut frame = frame.to_vec();
     for _ in 0..=rng.below(4) {
-        // After length, API key and version, so that the broker reaches the decoding of the request.
+        // Leave length, API key and version intact, so that the broker goes on to decode the request.
         let at = 8 + rng.index(frame.len().saturating_sub(8));
         match rng.below(8) {
             0 | 1 => put(&mut frame, at, &[rng.next_u64().to_le_bytes()[0]]),

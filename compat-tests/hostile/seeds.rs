@@ -1,5 +1,5 @@
-//! Valid frames of every API and version that a broker of Kafka 4.3 offers to clients: seeds for malformed frames and
-//! for fuzzing.
+//! Valid request frames, used as seeds for malformed frames and for fuzzing. They cover producing, fetching, and the
+//! administration of topics and the cluster, but not groups, transactions or security.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ use crate::raw::admin::name;
 use crate::raw::batch::batch;
 use crate::raw::connection::frame;
 
-/// Returns name (`Api-vN`) and frame.
+/// Returns all seed frames with their names (`Api-vN`).
 ///
 /// # Errors
 /// The codec cannot encode a request.
@@ -166,7 +166,7 @@ pub fn write(args: &[String]) -> Result<bool> {
         std::fs::write(dir.join("frame").join(name), frame.get(4..).unwrap_or_default())?;
     }
     for (name, bytes) in super::batches::seeds()? {
-        // The first byte selects the log's rules in the fuzz target; 7 is no codec.
+        // The first byte selects the log's rules in the fuzz target; 7 selects no codec.
         std::fs::write(dir.join("batch").join(name), [&[7], &bytes[..]].concat())?;
     }
     Ok(true)

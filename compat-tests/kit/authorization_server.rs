@@ -1,4 +1,4 @@
-//! An authorization server for OAUTHBEARER: gives signed tokens to clients, and publishes its key.
+//! An authorization server for OAUTHBEARER: issues signed tokens to clients, and publishes its key.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -22,7 +22,7 @@ pub const VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.OAuthB
 pub const SECRET: &str = "secret";
 /// The audience of the tokens.
 pub const AUDIENCE: &str = "kafka";
-/// The longest form that is read, in bytes.
+/// The maximum size of a request body, in bytes.
 const MAX_FORM: usize = 10_000;
 
 /// The server. It runs until the program ends.
@@ -71,7 +71,7 @@ impl AuthorizationServer {
         format!("{}/token", self.url)
     }
 
-    /// Returns a URL that gives expired tokens.
+    /// Returns a URL that issues expired tokens.
     pub fn expired_token_url(&self) -> String {
         format!("{}/expired", self.url)
     }
@@ -81,12 +81,12 @@ impl AuthorizationServer {
         format!("{}/keys", self.url)
     }
 
-    /// Returns the number of tokens that were given.
+    /// Returns the number of tokens issued so far.
     pub fn tokens(&self) -> u32 {
         self.tokens.load(Ordering::Relaxed)
     }
 
-    /// Returns the variables that allow Apache Kafka and its clients to open the URLs.
+    /// Returns the environment variables that allow Apache Kafka and its clients to open the URLs.
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         let option =
             format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={},{}", self.token_url(), self.keys_url());
@@ -127,7 +127,7 @@ impl State {
         Ok(write!(client, "{head}content-length: {length}\r\n\r\n{body}")?)
     }
 
-    /// Returns the id of a client with the right secret.
+    /// Returns the client id from a Basic `Authorization` header, or `None` if the secret is wrong.
     fn user(&self, authorization: &str) -> Option<String> {
         let pair = STANDARD.decode(authorization.strip_prefix("Basic ")?).ok()?;
         let (id, secret) = std::str::from_utf8(&pair).ok()?.split_once(':')?;
@@ -144,8 +144,8 @@ impl State {
     }
 }
 
-/// Returns a user for a form with an assertion (RFC 7523) that uses RS256, and without a scope. The signature is not
-/// verified: no broker ever sees it.
+/// Returns the subject of the form's JWT assertion (RFC 7523), provided it uses RS256 and the form has no scope. The
+/// signature is not verified: no broker ever sees it.
 fn asserted_user(form: &str) -> Option<String> {
     let assertion = parameter(form, "assertion")?;
     let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(assertion.split('.').nth(1)?).ok()?).ok()?;
@@ -153,7 +153,7 @@ fn asserted_user(form: &str) -> Option<String> {
     claims.get("sub")?.as_str().filter(|_| is_valid).map(str::to_owned)
 }
 
-/// Returns the client of a complete query in the format of Azure's instance metadata service.
+/// Returns the `client_id` of a query to Azure's instance metadata service, or `None` if a parameter is missing.
 fn managed_identity(query: &str) -> Option<String> {
     parameter(query, "api-version").and(parameter(query, "resource"))?;
     parameter(query, "client_id").map(str::to_owned)

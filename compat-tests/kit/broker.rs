@@ -12,7 +12,7 @@ pub use super::properties::{Layout, Quorum};
 use super::stopwatch::Stopwatch;
 use super::{paths, port};
 
-/// Longer than any start on a busy machine takes.
+/// Time limit for a broker to start, generous enough for a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 
@@ -169,7 +169,7 @@ impl Node {
         let mut command = match kind {
             Kind::Kafka => {
                 let mut java = self.layout.release.jars()?.java(384, "INFO");
-                // Apache Kafka opens only URLs that are named here, too.
+                // Apache Kafka opens only URLs that are also listed in this system property.
                 let urls = self.layout.extra.iter().filter(|(key, _)| key.ends_with("endpoint.url"));
                 let urls: Vec<&str> = urls.map(|(_, url)| url.as_str()).collect();
                 if !urls.is_empty() {
@@ -234,8 +234,8 @@ impl Broker {
 
     /// Sends SIGTERM and waits for the exit. The node can be started again.
     ///
-    /// # Errors
-    /// The broker does not exit in time, or its exit status is neither 0 nor 143, which is that of a JVM.
+    /// # Errors The broker does not exit in time, or its exit status is neither 0 nor 143 (a JVM's status after
+    /// SIGTERM).
     pub fn stop(self) -> Result<Node> {
         let status = self.process.terminate(STOP_TIMEOUT)?;
         if !status.success() && status.code() != Some(143) {
@@ -259,7 +259,7 @@ fn wait_until_ready(process: &Process, port: u16) -> Result<()> {
         if api_versions(address).is_ok() {
             return Ok(());
         }
-        // The pause between two attempts is a wait for the exit of the process.
+        // Back off by waiting on the process, so that an exit is noticed immediately.
         let pause = if since.elapsed() < Duration::from_millis(250) { 1 } else { 20 };
         if let Some(status) = process.wait(Duration::from_millis(pause)) {
             bail!("it exited with {status}; the end of its log:\n{}", process.log_tail());

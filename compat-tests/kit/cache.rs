@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail};
 
 use super::paths;
 
-/// Returns the folder made from these files, by this run or an earlier one. `make` fills it.
+/// Returns the cache folder for `files` (names and contents). On a cache miss, writes them and runs `make` there.
 ///
 /// # Errors
 /// `make` fails. No part of the folder remains.
@@ -56,7 +56,7 @@ pub fn run(mut command: Command, dir: &Path) -> Result<String> {
     Ok(stdout)
 }
 
-/// FNV-1a, 64 bits. A changed pom or launcher gets another folder.
+/// Hashes the texts (64-bit FNV-1a), so that a changed input file results in a new folder.
 fn fingerprint(texts: &[&str]) -> u64 {
     let bytes = texts.iter().flat_map(|text| text.bytes());
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))

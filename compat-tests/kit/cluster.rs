@@ -14,7 +14,7 @@ use crate::raw::Connection;
 
 /// Node ids: none is a default, and they have gaps.
 pub const IDS: [i32; 3] = [3, 5, 8];
-/// Longest time for the start of a cluster on a busy machine.
+/// Time limit for a cluster to start on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Three nodes and the brokers that run on them.
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 pub struct Cluster {
     kind: Kind,
     nodes: Vec<Node>,
-    /// In the order of the nodes; `None` for a stopped one.
+    /// The broker of each node in `nodes`; `None` if it is stopped.
     brokers: Vec<Option<Broker>>,
 }
 
@@ -74,7 +74,7 @@ impl Cluster {
     /// # Errors
     /// The same as for [`Cluster::start`].
     pub fn start_on(kind: Kind, nodes: Vec<Node>) -> Result<Self> {
-        // All at once: none responds before a majority of the voters runs.
+        // Start the nodes in parallel: none responds before a majority of the voters runs.
         let brokers = std::thread::scope(|scope| {
             let starts: Vec<_> = nodes.iter().map(|node| scope.spawn(move || node.start(kind))).collect();
             let ended = starts.into_iter().map(|it| it.join().map_err(|_| anyhow!("a start panicked"))?.map(Some));
@@ -146,7 +146,8 @@ impl Cluster {
         self.wait_for_brokers()
     }
 
-    /// Stops all brokers, with SIGTERM if `clean`, else with SIGKILL. Returns the nodes.
+    /// Stops all brokers, with SIGTERM if `clean`, else with SIGKILL. Returns the nodes. The last two brokers of an
+    /// Apache Kafka cluster always get SIGKILL.
     ///
     /// # Errors
     /// A broker does not shut down cleanly.
@@ -166,10 +167,9 @@ impl Cluster {
         Ok(self.nodes)
     }
 
-    /// Waits until the metadata of every running broker has exactly the running brokers.
+    /// Waits until the metadata of every running broker lists exactly the running brokers.
     ///
-    /// # Errors
-    /// A broker still sees others after the time limit.
+    /// # Errors A broker still lists a different set of brokers after the time limit.
     pub fn wait_for_brokers(&self) -> Result<()> {
         let since = Stopwatch::start();
         let mut expected: Vec<i32> = self.running().map(|it| it.node().layout().node_id).collect();

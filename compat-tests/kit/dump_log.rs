@@ -39,7 +39,8 @@ impl Compacted {
         Ok(Self(all))
     }
 
-    /// Adds all partitions of a topic in full: after a kill, the checkpoint may be behind the compaction.
+    /// Marks all partitions of a topic as compacted to the end: after a kill, the checkpoint may lag behind the
+    /// cleaner.
     #[must_use]
     pub fn and(mut self, topic: &str, partitions: i32) -> Self {
         self.0.extend((0..partitions).map(|n| (format!("{topic}-{n}"), i64::MAX)));

@@ -1,4 +1,4 @@
-//! The Go toolchain: that of `cargo x setup` in the cache, else the one on the machine.
+//! The Go toolchain: the one that `cargo x setup` put in the cache, otherwise the system's.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use super::paths;
 
-/// Returns the `go` command. The one on the machine downloads a newer toolchain if a module needs it.
+/// Returns the `go` command. The system's `go` downloads a newer toolchain if a module needs it.
 ///
 /// # Errors
 /// No environment variable names a cache directory.

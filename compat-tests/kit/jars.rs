@@ -9,7 +9,7 @@ use anyhow::{Result, bail};
 
 use super::cache::{cached, run};
 
-/// The version that Ottla is compared with. The same version stands in `kit/java/pom.xml`.
+/// The version that Ottla is compared with. Must match the version in `kit/java/pom.xml`.
 pub const VERSION: &str = "4.3.1";
 
 /// A release of Apache Kafka.
@@ -109,7 +109,7 @@ impl Release {
 }
 
 impl Jars {
-    /// Returns a `java` command with Kafka's classes and a log4j configuration that writes to stderr from `level` on.
+    /// Returns a `java` command with Kafka's classes and a log4j configuration that logs `level` and above to stderr.
     pub fn java(&self, heap_mib: u32, level: &str) -> Command {
         let mut command = Command::new("java");
         command

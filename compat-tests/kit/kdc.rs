@@ -63,14 +63,14 @@ impl Kdc {
         Ok(keytab)
     }
 
-    /// Returns the variables with which programs find this KDC.
+    /// Returns the environment variables that point programs to this KDC.
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         let config = self.folder.join("krb5.conf").display().to_string();
         vec![("JDK_JAVA_OPTIONS", format!("-Djava.security.krb5.conf={config}")), ("KRB5_CONFIG", config)]
     }
 }
 
-/// Returns a command of Debian's packages, which are not in every user's PATH.
+/// Returns a command for a Kerberos program in `/usr/sbin`, which is not in every user's PATH.
 fn program(folder: &Path, name: &str, args: &[&str]) -> Command {
     let mut command = Command::new(Path::new("/usr/sbin").join(name));
     command.args(args).env("KRB5_CONFIG", folder.join("krb5.conf")).env("KRB5_KDC_PROFILE", folder.join("kdc.conf"));

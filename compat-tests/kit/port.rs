@@ -8,12 +8,13 @@ use std::sync::Mutex;
 
 use anyhow::{Result, bail};
 
-/// Below the ephemeral ports: an outgoing connection could take the port of a broker while it restarts.
+/// The ports to choose from. They are below the ephemeral range, where an outgoing connection could take the port of a
+/// broker while it restarts.
 const PORTS: Range<u16> = 10_000..32_000;
 
 static USED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
-/// Returns a free port on the loopback interface, another one at each call.
+/// Returns a free port on the loopback interface, a different one on each call.
 ///
 /// # Errors
 /// No port is free.

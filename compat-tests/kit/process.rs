@@ -67,7 +67,7 @@ impl Process {
         self.pid
     }
 
-    /// Returns a stopwatch that runs since the start of the program.
+    /// Returns a stopwatch that was started with the program.
     pub fn started(&self) -> Stopwatch {
         self.started
     }
@@ -165,11 +165,11 @@ impl Process {
     }
 
     fn signal(&self, signal: Signal) {
-        // Only while it runs: afterwards another process may have the pid.
+        // Signal only a running process: after its exit the pid may be reused.
         if lock(&self.exit_status.0).is_none()
             && let Some(pid) = i32::try_from(self.pid).ok().and_then(Pid::from_raw)
         {
-            // The process may exit at this moment, which is as good.
+            // This fails if the process has just exited, which is harmless.
             let _ = kill_process_group(pid, signal);
         }
     }
@@ -209,7 +209,8 @@ impl Drop for Process {
     }
 }
 
-/// Returns the same command under `setpriv --pdeathsig KILL`: a test program that is killed cannot clean up itself.
+/// Returns the same command under `setpriv --pdeathsig KILL`: a test program that is killed cannot clean up its child
+/// processes.
 fn killed_with_parent(command: &Command) -> Command {
     let mut wrapped = Command::new("setpriv");
     wrapped.args(["--pdeathsig", "KILL", "--"]).arg(command.get_program()).args(command.get_args());
@@ -234,7 +235,7 @@ fn spawn(command: Command) -> Result<Child> {
         let (sender, requests) = channel::<Request>();
         std::thread::spawn(move || {
             for (mut command, result) in requests {
-                // The caller waits for the result.
+                // Sending cannot fail: the caller is blocked on the receiver.
                 let _ = result.send(command.spawn());
             }
         });

@@ -23,19 +23,19 @@ pub struct Layout {
     pub quorum: Quorum,
     /// Number of `log.dirs`.
     pub dirs: usize,
-    /// Release of Apache Kafka, for the times when Kafka runs on the node.
+    /// Release of Apache Kafka to use when Kafka runs on the node.
     pub release: Release,
-    /// The first users, as arguments of `format --add-scram`.
+    /// The initial SCRAM users, as arguments of `format --add-scram`.
     pub users: Vec<String>,
     /// Further listeners of the broker.
     pub listeners: Vec<ExtraListener>,
     /// Environment variables of the broker's process.
     pub environment: Vec<(&'static str, String)>,
-    /// More keys, which replace those generated here.
+    /// Additional properties, which override the generated ones.
     pub extra: Vec<(String, String)>,
 }
 
-/// A listener beside the one without a login.
+/// A listener in addition to the default PLAINTEXT listener.
 #[derive(Clone, Debug)]
 pub struct ExtraListener {
     name: &'static str,
@@ -45,7 +45,7 @@ pub struct ExtraListener {
 }
 
 impl Default for Layout {
-    /// No id is a default, so that a default in place of a configured value is noticed.
+    /// Uses unusual ids, so that a broker that ignores the configured values is caught.
     fn default() -> Self {
         Self {
             node_id: 7,
@@ -62,7 +62,7 @@ impl Default for Layout {
 }
 
 impl Layout {
-    /// Adds a key.
+    /// Adds a property to `server.properties`.
     #[must_use]
     pub fn with(mut self, key: &str, value: &str) -> Self {
         self.extra.push((key.to_owned(), value.to_owned()));

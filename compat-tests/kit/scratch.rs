@@ -15,7 +15,7 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Creates a directory with the check's name in its own.
+    /// Creates a directory whose name contains the check's name.
     ///
     /// # Errors
     /// The system's temporary directory is not writable.
@@ -29,7 +29,7 @@ impl Scratch {
         &self.path
     }
 
-    /// Keeps the directory after the end, for debugging.
+    /// Keeps the directory when this value is dropped, for debugging.
     pub fn keep(&self) {
         self.keep.store(true, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! A node with a listener that encrypts, and may demand a login or a certificate, beside the one without.
+//! A node with a plaintext listener and a TLS listener, which may require a SASL login or a client certificate.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ const MODULES: &str = "org.apache.kafka.common.security";
 /// How clients are authenticated on the secure listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Login {
-    /// Not at all; the connection is encrypted.
+    /// No authentication; the connection is only encrypted.
     None,
     /// With the password `secret` of the user `alice`, by PLAIN or SCRAM-SHA-512.
     Password,
@@ -23,7 +23,7 @@ pub enum Login {
     Certificate,
 }
 
-/// A node with a secure listener beside the one without, and the folder of the certificates.
+/// A node with a secure listener in addition to the plaintext one, and the folder of its certificates.
 #[derive(Debug)]
 pub struct SecureNode {
     pub node: Node,
@@ -74,11 +74,11 @@ impl SecureNode {
     }
 }
 
-/// The listener of brokers for the connections in [`between_nodes`].
+/// The name of the inter-broker listener that [`between_nodes`] configures.
 pub const BETWEEN_NODES: &str = "NODES";
 
-/// Returns the keys of nodes that encrypt the connections between them, and log in to each other again and again. Creates
-/// their certificate in this folder.
+/// Returns the properties for SASL_SSL between nodes, with frequent re-authentication. Creates the nodes' certificate
+/// in this folder.
 ///
 /// # Errors
 /// A file cannot be written.
@@ -105,7 +105,7 @@ pub fn between_nodes(folder: &Path) -> Result<Vec<(&'static str, String)>> {
     ])
 }
 
-/// Signs certificates. Its own is in the file `ca.pem`.
+/// A certificate authority. Its own certificate is in the file `ca.pem`.
 pub struct Authority {
     folder: PathBuf,
     issuer: Issuer<'static, KeyPair>,
@@ -139,7 +139,7 @@ impl Authority {
         self.write(&format!("{name}-all.pem"), &(key + &certificate))
     }
 
-    /// Writes a file at once, so that no node reads half of it.
+    /// Writes a file atomically, so that no node reads half of it.
     fn write(&self, name: &str, text: &str) -> Result<()> {
         let new = self.folder.join("new");
         std::fs::write(&new, text)?;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 pub struct Stopwatch(Instant);
 
 impl Stopwatch {
-    #[expect(clippy::disallowed_methods, reason = "judges measure; they decide nothing of the broker's")]
+    #[expect(clippy::disallowed_methods, reason = "the test harness measures real time")]
     pub fn start() -> Self {
         Self(Instant::now())
     }
@@ -16,14 +16,14 @@ impl Stopwatch {
         self.0.elapsed()
     }
 
-    /// Returns the rest of a time limit, `None` if it is over.
+    /// Returns the time left until `limit`, or `None` if it has passed.
     pub fn left_of(self, limit: Duration) -> Option<Duration> {
         limit.checked_sub(self.elapsed()).filter(|left| !left.is_zero())
     }
 }
 
 /// Returns milliseconds since 1970.
-#[expect(clippy::disallowed_methods, reason = "judges measure; they decide nothing of the broker's")]
+#[expect(clippy::disallowed_methods, reason = "the test harness measures real time")]
 pub fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

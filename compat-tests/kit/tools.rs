@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail};
 
 use super::jars;
 
-/// A tool that runs longer hangs.
+/// Time limit after which a tool is considered hung.
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// Exit status and output of a tool or client.
@@ -26,8 +26,7 @@ pub struct Output {
 impl Output {
     /// Returns stdout if the exit status is 0.
     ///
-    /// # Errors
-    /// The exit status is another; the error has the whole output.
+    /// # Errors The exit status is nonzero; the error contains the whole output.
     pub fn ok(self) -> Result<String> {
         if self.status != 0 {
             bail!("exit {}\n{}{}", self.status, self.stdout, self.stderr);
@@ -70,7 +69,7 @@ impl Tools {
             let mut stdout = BufReader::new(stdout);
             while let Ok((id, output)) = read_result(&mut stdout) {
                 let sender: Option<Sender<Output>> = lock(&calls).remove(&id);
-                // The caller has given up if the call took too long.
+                // Sending fails if the caller has already timed out.
                 sender.map(|sender| sender.send(output));
             }
             lock(&calls).clear();

@@ -1,4 +1,4 @@
-//! Requests around a load: topics, configurations, offsets, producer ids.
+//! Admin requests that set up and verify a workload: topics, configurations, offsets, producer ids.
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -47,8 +47,7 @@ pub fn wait_for_coordinator(connection: &mut Connection, id: &str) -> Result<()>
 
 /// Waits until a transactional id has a coordinator. The request creates `__transaction_state` if it does not exist.
 ///
-/// # Errors
-/// There is none in time.
+/// # Errors No coordinator is found in time.
 pub fn wait_for_transaction_coordinator(connection: &mut Connection, id: &str) -> Result<()> {
     let since = Stopwatch::start();
     let find = FindCoordinatorRequest::default().with_key(group(id).0).with_key_type(1);
@@ -156,7 +155,7 @@ pub fn delete_records(connection: &mut Connection, topic: &str, partition: i32, 
 pub fn wait_served(connection: &mut Connection, topic: &str, partitions: i32) -> Result<()> {
     let since = Stopwatch::start();
     loop {
-        // A closed connection does not come back.
+        // Connection errors are not retried.
         let ends = end_offsets(connection, topic, partitions)?;
         if ends.iter().all(Option::is_some) {
             return Ok(());
@@ -190,7 +189,7 @@ pub fn offsets_at(
     let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(requested.collect());
     let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
     let response = connection.call(6, &request)?;
-    // Apache Kafka's response has its own order.
+    // Apache Kafka does not return the partitions in request order.
     let mut parts: Vec<_> = response.topics.into_iter().flat_map(|topic| topic.partitions).collect();
     parts.sort_by_key(|part| part.partition_index);
     Ok(parts.into_iter().map(|part| (part.error_code == 0).then_some(part.offset)).collect())

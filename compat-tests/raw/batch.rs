@@ -1,4 +1,5 @@
-//! Record batches (magic 2, KIP-98), encoded and decoded without Ottla's code, so that no fault of it can hide itself.
+//! Record batches (magic 2, KIP-98), encoded and decoded without Ottla's code, so that a bug there cannot cancel itself
+//! out.
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -73,7 +74,7 @@ pub fn update_crc(batch: &mut [u8]) {
     }
 }
 
-/// The bytes of one complete batch, with its base offset and the number of its offsets.
+/// The bytes of one complete batch, with its base offset and the number of offsets it spans.
 #[derive(Clone, Copy, Debug)]
 pub struct RawBatch<'a> {
     pub base: i64,

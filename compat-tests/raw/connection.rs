@@ -11,7 +11,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 
 use super::frames::CORRELATION_AT;
 
-/// Longest time for a response to a valid request.
+/// Time limit for the response to a valid request.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest response that is accepted.
 const MAX_RESPONSE: usize = 256 << 20;
@@ -52,7 +52,7 @@ impl Connection {
         Self::open_with_timeout(address, TIMEOUT)
     }
 
-    /// The same as [`Connection::open`], with another timeout for each response.
+    /// The same as [`Connection::open`], with the given timeout for each response.
     ///
     /// # Errors
     /// The broker does not accept the connection.
@@ -89,8 +89,7 @@ impl Connection {
 
     /// Sends a frame with the next correlation id and waits for its response.
     ///
-    /// # Errors
-    /// The connection is closed, or the response has another correlation id.
+    /// # Errors The connection is closed, or the response has the wrong correlation id.
     pub fn exchange(&mut self, mut frame: Vec<u8>) -> Result<Bytes> {
         let id = self.send(&mut frame)?;
         let response = self.receive()?;

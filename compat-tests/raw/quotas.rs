@@ -12,14 +12,14 @@ use super::batch::{batch_with_payload, put_varint};
 use super::{Connection, frames};
 use crate::kit::{Stopwatch, stopwatch};
 
-/// Bytes per second.
+/// The quota of each client, in bytes per second.
 pub const QUOTA: u32 = 1_000_000;
-/// Size of the records in a request: little beside the quota, so that one more or less makes no difference.
+/// Size of the records in a request: small relative to the quota, so that one request more or less does not matter.
 pub const BATCH: usize = 20_000;
-/// Position of the client id in a frame. Client ids here have as many characters as the one of the frames.
+/// Position of the client id in a frame. It is overwritten in place, so client ids must be five bytes long.
 pub const CLIENT_ID: Range<usize> = 14..19;
 
-/// Sets [`QUOTA`] for what a client produces and for what it consumes.
+/// Sets a client's produce and fetch quotas to [`QUOTA`].
 ///
 /// # Errors
 /// The broker rejects the quotas.
@@ -35,7 +35,7 @@ pub fn set_quotas(connection: &mut Connection, client_id: &'static str) -> Resul
     Ok(())
 }
 
-/// Produces while `continues` returns true, given the bytes so far. Returns the bytes of all requests, and the time.
+/// Produces while `continues(bytes sent so far)` returns true. Returns the total request bytes and the elapsed time.
 ///
 /// # Errors
 /// A response has an error code, or does not come.
@@ -45,7 +45,7 @@ pub fn produce(
     (topic, partition): (&str, i32),
     continues: impl Fn(usize) -> bool,
 ) -> Result<(usize, Duration)> {
-    // A record of this size: length, attributes, timestamp, offset, no key, the value, no headers.
+    // One record with a value of `BATCH` bytes: length, attributes, timestamp, offset, no key, the value, no headers.
     let mut record = vec![0, 0, 0, 1];
     put_varint(&mut record, BATCH as i64);
     record.resize(record.len() + BATCH, 7);
@@ -53,7 +53,7 @@ pub fn produce(
     let mut payload = Vec::new();
     put_varint(&mut payload, record.len() as i64);
     payload.extend(record);
-    // Retention deletes records by their timestamp.
+    // Use the current time, or retention would delete the records.
     let batch = batch_with_payload(0, &payload, 1, None, i64::try_from(stopwatch::now_ms())?)?;
     let mut frame = frames::produce(topic, 1, &[(partition, &batch)])?;
     frame.get_mut(CLIENT_ID).context("a client id")?.copy_from_slice(client_id.as_bytes());

@@ -104,8 +104,8 @@ pub struct StoredBatch {
 }
 
 impl StoredBatch {
-    /// Returns the delete horizon: the time from which tombstones and markers may be removed. The field of the base
-    /// timestamp has it then (KIP-534).
+    /// Returns the delete horizon: the time from which tombstones and markers may be removed. If set, it is stored in
+    /// the base timestamp field (KIP-534).
     pub fn delete_horizon(&self) -> Option<i64> {
         (self.attributes & 0x40 != 0).then_some(self.base_timestamp)
     }

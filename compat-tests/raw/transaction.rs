@@ -1,4 +1,4 @@
-//! Requests of a transactional producer, and a small one for a cluster of one node.
+//! Requests of a transactional producer, and a minimal such producer for a single-node cluster.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,8 @@ pub struct Versions {
     pub produce: i16,
     pub commit_offsets: i16,
     pub end: i16,
-    /// The producer adds partitions and groups before it writes. Otherwise the broker does it.
+    /// True if the producer adds partitions and groups to the transaction before it writes. Otherwise the broker does
+    /// it.
     pub adds: bool,
 }
 
@@ -82,7 +83,7 @@ impl Transactional {
             .with_v3_and_below_topics(vec![topic])
     }
 
-    /// Produces one batch. The caller advances the sequence number.
+    /// Builds a Produce request with one batch. The caller advances the sequence number.
     ///
     /// # Errors
     /// The batch cannot be encoded.
@@ -114,7 +115,7 @@ impl Transactional {
             .with_group_id(admin::group(group))
     }
 
-    /// Commits an offset of partition 0 for a group without members.
+    /// Builds a request that commits an offset of partition 0 for a group without members.
     pub fn commit_offset(&self, group: &str, topic: &str, offset: i64) -> TxnOffsetCommitRequest {
         let partition = TxnOffsetCommitRequestPartition::default()
             .with_committed_offset(offset)

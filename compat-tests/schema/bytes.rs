@@ -44,7 +44,7 @@ fn is_tagged(field: &Field, at: At) -> bool {
 }
 
 fn put_fields(out: &mut Vec<u8>, fields: &[Field], value: &Value, at: At) -> Result<()> {
-    let Value::Struct(values) = value else { bail!("{value:?} is no struct") };
+    let Value::Struct(values) = value else { bail!("{value:?} is not a struct") };
     let mut tags = Vec::new();
     for field in fields.iter().filter(|field| field.versions.has(at.version)) {
         let (_, value) = values.iter().find(|(name, _)| *name == field.name).context("a field without a value")?;
@@ -54,7 +54,7 @@ fn put_fields(out: &mut Vec<u8>, fields: &[Field], value: &Value, at: At) -> Res
         } else if *value != Value::default_of(field, at.version) {
             let mut bytes = Vec::new();
             match (&field.kind, value) {
-                // Null has another encoding in a tagged field.
+                // Null is encoded differently in a tagged field.
                 (FieldType::Struct(..), Value::Null) => bytes.push(0),
                 _ => put(&mut bytes, &field.kind, value, field.nullable.has(at.version), at)?,
             }
@@ -107,7 +107,7 @@ fn put(out: &mut Vec<u8>, kind: &FieldType, value: &Value, nullable: bool, at: A
             }
             put_fields(out, fields, value, at)?;
         }
-        (kind, value) => bail!("{value:?} is no {kind:?}"),
+        (kind, value) => bail!("{value:?} is not a {kind:?}"),
     }
     Ok(())
 }
@@ -144,7 +144,7 @@ fn get_fields(input: &mut &[u8], fields: &[Field], at: At) -> Result<Value> {
             let field = field.with_context(|| format!("the tag {tag} is unknown"))?;
             let value = get(&mut content, &field.kind, field.nullable.has(at.version), at)
                 .with_context(|| format!("in {}", field.name))?;
-            ensure!(content.is_empty(), "{} is longer than it is", field.name);
+            ensure!(content.is_empty(), "{} has trailing bytes", field.name);
             values.iter_mut().filter(|(name, _)| *name == field.name).for_each(|(_, old)| *old = value.clone());
         }
     }
@@ -152,7 +152,7 @@ fn get_fields(input: &mut &[u8], fields: &[Field], at: At) -> Result<Value> {
 }
 
 fn get(input: &mut &[u8], kind: &FieldType, nullable: bool, at: At) -> Result<Value> {
-    let null = || if nullable { Ok(Value::Null) } else { bail!("null where there is no null") };
+    let null = || if nullable { Ok(Value::Null) } else { bail!("null in a non-nullable field") };
     Ok(match kind {
         FieldType::Bool => Value::Bool(take(input, 1)? != [0]),
         FieldType::Int(len, signed) => {
@@ -193,7 +193,7 @@ fn length(input: &mut &[u8], flexible: bool, width: usize) -> Result<Option<usiz
     match get(input, &FieldType::Int(width, true), false, At { version: 0, flexible })? {
         Value::Int(-1) => Ok(None),
         Value::Int(length) => Ok(Some(usize::try_from(length)?)),
-        other => bail!("{other:?} is no length"),
+        other => bail!("{other:?} is not a length"),
     }
 }
 

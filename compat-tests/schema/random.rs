@@ -6,7 +6,7 @@ use super::read::{Field, FieldType, Schema};
 use super::value::Value;
 use crate::rng::Rng;
 
-/// Deepest nesting: enough for every message, and small for one that contains itself.
+/// Maximum nesting depth: enough for every message, while bounding recursive ones.
 const DEEPEST: usize = 8;
 
 /// Returns a random message of this schema and version.
@@ -58,7 +58,7 @@ fn one(kind: &FieldType, version: i16, rng: &mut Rng, depth: usize) -> Value {
     }
 }
 
-/// Lengths around the boundary at which a compact length takes another byte.
+/// Returns a random length: mostly short, sometimes around the boundary at which a compact length takes another byte.
 fn length(rng: &mut Rng) -> usize {
     match rng.below(8) {
         0 => 0,

@@ -27,7 +27,7 @@ mod node {
 use apis::{APIS, dispatch};
 use node::Node;
 
-/// A file range, of which there are none.
+/// An uninhabited file slice type: these handlers never respond with file data.
 pub enum NoFile {}
 
 impl Slice for NoFile {

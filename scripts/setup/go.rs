@@ -49,7 +49,7 @@ pub fn toolchain() -> Result<bool> {
     let mut unzip = shell::program("unzip", &["-q"])?;
     unzip.arg(&zip).arg("-d").arg(&unpacking);
     let root = unpacking.join(MODULE);
-    // Files of a module have no modes. These folders contain the programs.
+    // Module archives do not preserve file modes, so make the programs executable.
     let mut chmod = shell::program("chmod", &["-R", "a+x"])?;
     chmod.arg(root.join("bin")).arg(root.join("pkg/tool"));
     let made = shell::succeeds(unzip)? && shell::succeeds(chmod)?;

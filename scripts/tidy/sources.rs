@@ -8,7 +8,7 @@ use crate::{paths, shell};
 /// The maximum number of lines in a Rust file.
 const LONGEST: usize = 700;
 
-/// Markers of unfinished work and paths of one machine. They are concatenated, so that this file does not violate the
+/// Markers of unfinished work and machine-specific paths. They are concatenated, so that this file does not violate the
 /// rule.
 const STRAY: &[&str] = &[
     concat!("TO", "DO"),
@@ -76,14 +76,15 @@ pub fn tasks_outside_of_host() -> Result<Vec<String>> {
     Ok(matches(files(|path| shipped_crate(path).is_some_and(|name| name != "host"))?, HOST_ONLY))
 }
 
-/// Returns every `select!` that does not start with `biased;`, except in tests. Without it tokio draws the branch to poll
-/// first, so a simulation could not repeat its history. A branch that may always be ready comes last.
+/// Returns every `select!` that does not start with `biased;`, except in tests. Without it tokio polls the branches in
+/// random order, so simulations would not be reproducible. Put a branch that may always be ready last, or it starves
+/// the other branches.
 pub fn unordered_selects() -> Result<Vec<String>> {
     let mut found = Vec::new();
     for (path, text) in files(|path| shipped_crate(path).is_some())? {
         for (number, (line, next)) in text.lines().zip(text.lines().skip(1)).enumerate() {
             if line.contains("select! {") && next.trim() != "biased;" {
-                found.push(format!("{path}:{}: add `biased;`, and put the branch first that is to win", number + 1));
+                found.push(format!("{path}:{}: add `biased;`, and order the branches by priority", number + 1));
             }
         }
     }

@@ -35,7 +35,7 @@ pub struct AlterLogDirsManager {
     stop: watch::Sender<bool>,
     /// One permit for each replica that may be copied at a time (`num.replica.alter.log.dirs.threads`).
     permits: Arc<Semaphore>,
-    /// Moves that wait for new metadata.
+    /// Wakes the tasks of the moves when new metadata is published.
     pub metadata_watchers: Watchers,
 }
 
@@ -77,7 +77,7 @@ impl AlterLogDirsManager {
         }));
     }
 
-    /// Stops all moves after their current step. The next start resumes them.
+    /// Stops all moves after their current step. They resume when the broker restarts.
     pub async fn stop(&self) {
         let _ = self.stop.send_replace(true);
         let tasks = std::mem::take(&mut *self.tasks.lock());
@@ -145,7 +145,7 @@ impl Node {
     }
 
     /// Cancels the move of a replica and deletes the future log. If the current log has failed, the future log is kept
-    /// for the next start.
+    /// until the broker restarts.
     pub fn cancel_move(&self, partition: &Partition) {
         if partition.end_move().is_none() {
             return;
@@ -165,8 +165,8 @@ impl Node {
         }
     }
 
-    /// Queues an assignment for the controller if the metadata does not show the replica's log directory, or its target
-    /// directory when a move is about to complete (KIP-858).
+    /// Queues a directory assignment for the controller if the metadata does not show the expected log directory: the
+    /// replica's current one, or the target of a move that is about to complete (KIP-858).
     pub fn report_directory_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
         let directory = match partition.log().is_corrupt() && registered.replicas.len() > 1 {
@@ -206,7 +206,7 @@ struct AlterLogDirsTask {
 enum NextStep {
     /// Do the next step at once.
     Continue,
-    /// Wait for a change, at most for this time.
+    /// Wait for new records or new metadata, up to this timeout.
     Wait(Duration),
     /// End the task: the replica has moved, the move was cancelled, or the node stops.
     Stop,
@@ -263,7 +263,7 @@ impl AlterLogDirsTask {
         hosted.is_some_and(|hosted| Arc::ptr_eq(&hosted, &self.partition)) && self.partition.is_moving_to(&self.future)
     }
 
-    /// Waits for a permit to copy. Returns `None` if the move has ended meanwhile.
+    /// Waits for a permit to copy. Returns `None` if the move is cancelled or the node stops first.
     async fn acquire_permit(&mut self, permits: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
         tokio::select! {
             biased;
@@ -292,7 +292,7 @@ impl AlterLogDirsTask {
             Some(Err(error)) => return self.failed(node, &error),
             None => return NextStep::Stop,
         };
-        // DeleteRecords requests wait for the future replica too.
+        // Wake DeleteRecords requests: they also wait for the future replica's log start offset.
         self.partition.delayed_deletes.wake();
         match copied {
             CopyStep::Copied(bytes) => {
@@ -324,7 +324,7 @@ impl AlterLogDirsTask {
             }
             PromotionStep::Wait => {
                 let mut stop = self.stop.clone();
-                // Every append wakes this task too, and must not postpone the retry.
+                // Use a fixed deadline: every append wakes this task, and must not postpone the retry.
                 let retry_at = self.assigned.plus(ASSIGN_RETRY);
                 let has_timed_out = tokio::select! {
                     biased;

@@ -1,7 +1,7 @@
 //! Auto topic creation: creates topics on first use (`AutoTopicCreationManager`).
 //!
 //! The Metadata handler creates missing topics if `auto.create.topics.enable` and the request allow it. FindCoordinator
-//! creates `__consumer_offsets` in any case.
+//! creates `__consumer_offsets` and `__transaction_state` regardless of this setting.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,8 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
 }
 
 /// Creates topics in one request to the controller, so that its limit for new partitions applies to all of them
-/// together. Returns once they are published here, with the error of each topic that could not be created.
+/// together. Waits until they appear in this broker's metadata, and returns the error of each topic that could not be
+/// created.
 pub async fn auto_create(node: &Node, names: &[TopicName]) -> BTreeMap<TopicName, ErrorCode> {
     if names.is_empty() {
         return BTreeMap::new();
@@ -67,7 +68,7 @@ pub async fn auto_create(node: &Node, names: &[TopicName]) -> BTreeMap<TopicName
         let name = TopicName::from(topic.name.as_str());
         match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(errors.remove(&name)),
-            // `__cluster_metadata` cannot be created by a client.
+            // Report the topic as unknown: it is reserved (`__cluster_metadata`), or the controller has changed.
             ErrorCode::InvalidRequest | ErrorCode::NotController => {
                 errors.insert(name, ErrorCode::UnknownTopicOrPartition);
             }

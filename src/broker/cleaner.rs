@@ -29,7 +29,7 @@ impl Settings {
         let logs = &config.logs;
         let threads = u64::try_from(logs.cleaner_threads).unwrap_or(0).max(1);
         let bytes = |all: i64| u64::try_from(all).unwrap_or(0) / threads;
-        // NaN means no limit.
+        // Replaces a configured NaN with a fallback.
         let number = |value: f64, otherwise: f64| if value.is_nan() { otherwise } else { value };
         Self {
             threads: logs.cleaner_threads,
@@ -81,7 +81,7 @@ async fn supervise(node: Arc<Node>, stop: StopSignal) {
     }
 }
 
-/// Compacts one log after the other, the filthiest first, and waits for the backoff when no log needs compaction.
+/// Compacts logs one at a time, highest dirty ratio first, and backs off when no log needs compaction.
 async fn work(node: Arc<Node>, settings: Settings, throttler: Arc<Mutex<Throttler>>, stop: StopSignal) {
     while !stop.is_set() {
         let cleaned = clean_one(&node, settings.each, &throttler, &stop).await;

@@ -34,7 +34,7 @@ impl Quotas {
         Self { is_enabled: AtomicBool::new(false), quotas: Mutex::new(ClientQuotas::new(window)) }
     }
 
-    /// Applies the quotas with this key.
+    /// Loads the quotas of one type from the metadata; `key` is its name, such as `producer_byte_rate`.
     fn update(&self, image: &Image, key: &str) {
         let mut limits = Limits::default();
         for (entity, quotas) in &image.client_quotas {
@@ -86,7 +86,7 @@ pub struct QuotaManagers {
 }
 
 impl QuotaManagers {
-    /// Returns the quotas in `image`.
+    /// Creates the quota managers with the quotas in `image`.
     pub fn new(config: &NodeConfig, image: &Image) -> Arc<Self> {
         let window = Window::new(config.quotas.window_num, config.quotas.window_size_seconds);
         let max_request_throttle = to_duration(window.sample_ms());
@@ -96,7 +96,7 @@ impl QuotaManagers {
         Arc::new(managers)
     }
 
-    /// Applies the quotas in `image`. The measured rates continue.
+    /// Applies the quotas in `image`. The rates measured so far are kept.
     pub fn update(&self, image: &Image) {
         self.produce.update(image, "producer_byte_rate");
         self.fetch.update(image, "consumer_byte_rate");
@@ -109,8 +109,9 @@ impl QuotaManagers {
         self.version.load(Relaxed)
     }
 
-    /// Returns the function that decides how long a request of `size` bytes throttles its client; `None` if the client
-    /// has no quota. Consumers' fetches call [`QuotaManagers::record_fetch`] instead.
+    /// Returns the function that decides how long a request of `size` bytes throttles its client; `None` if no client
+    /// has a quota of the relevant type, or the request is exempt. Consumers' fetches call
+    /// [`QuotaManagers::record_fetch`] instead.
     pub fn throttle_time(self: &Arc<Self>, context: &Context, size: usize) -> Option<ThrottleTime> {
         let is_produce = context.key() == ApiKey::Produce;
         if !(self.request.is_enabled() || is_produce && self.produce.is_enabled())

@@ -40,7 +40,7 @@ pub struct Coordinators<M: CoordinatorShard> {
 
 /// Settings for the coordinators of one internal topic.
 pub struct RuntimeConfig {
-    /// Codec of the batches that they write (`offsets.topic.compression.codec` for groups).
+    /// Compression codec of the batches that the coordinators write (`offsets.topic.compression.codec` for groups).
     pub compression: Compression,
     /// Bytes read at a time while a partition is loaded (`offsets.load.buffer.size`,
     /// `transaction.state.log.load.buffer.size`).
@@ -57,12 +57,12 @@ pub struct Runtime<M: CoordinatorShard> {
     config: RuntimeConfig,
     /// Limits concurrent loads to one per CPU: each needs a buffer and a CPU, so more would be no faster.
     loads: Semaphore,
-    /// The services for commands.
+    /// The services passed to [`CoordinatorShard::run_command`].
     services: Arc<M::Services>,
 }
 
 impl<M: CoordinatorShard> Runtime<M> {
-    /// Creates the shared state; see [`Runtime`] for `make`.
+    /// Creates the shared state; `make` builds a partition's state machine, given its maximum batch size in bytes.
     pub fn new(
         config: RuntimeConfig,
         services: M::Services,
@@ -222,7 +222,8 @@ fn partition_of(name: &str, count: usize) -> PartitionIndex {
     PartitionIndex(hash.checked_abs().unwrap_or(0) % count)
 }
 
-/// Returns the leader of the partition of an internal topic that a name belongs to; `None` if there is no leader.
+/// Returns the leader of the partition of an internal topic that a group id or transactional id maps to; `None` if
+/// there is no leader.
 pub fn leader_for(image: &Image, topic: &str, name: &str) -> Option<NodeId> {
     let topic = image.topic(topic)?;
     let leader = topic.partitions.get(&partition_of(name, topic.partitions.size()))?.leader;

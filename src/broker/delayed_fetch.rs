@@ -52,8 +52,7 @@ impl FetchIsolation {
 #[derive(Debug)]
 pub struct DelayedFetch {
     isolation: FetchIsolation,
-    /// Bytes still needed to reach `min_bytes`. While this is less than a batch, as it is during a read, any new
-    /// records wake the fetch.
+    /// Bytes still needed to reach `min_bytes`. It is 0 during a read, so that any new records wake the fetch.
     missing: AtomicI64,
     /// Per-partition state, in request order.
     partitions: Box<[DelayedPartition]>,
@@ -75,7 +74,8 @@ struct DelayedPartition {
 #[derive(Clone, Copy)]
 struct NewRecords {
     bytes: u32,
-    /// True if they are the first records of a segment. A response has records of one segment only.
+    /// True if they are the first records of a segment. A response contains records from only one segment per
+    /// partition.
     begins_segment: bool,
 }
 
@@ -94,8 +94,8 @@ impl DelayedFetch {
         fence(Ordering::SeqCst);
     }
 
-    /// Notes the read of the partition at index `at`: it ended at the offset `counted`, with or without records, and
-    /// `room` more bytes of the partition fit into the response.
+    /// Stores the result of reading the partition at index `at`: the read ended at offset `counted`, and `room` more
+    /// bytes of the partition fit into the response.
     pub fn record_read(&self, at: usize, counted: Offset, has_records: bool, room: usize) {
         if let Some(partition) = self.partitions.get(at) {
             partition.has_records.store(has_records, Ordering::Relaxed);
@@ -163,7 +163,7 @@ impl DelayedFetches {
     /// Parks a fetch until it is dropped; `at` is this partition's index in the fetch. Read the partition afterwards.
     pub fn park(&self, fetch: &Arc<DelayedFetch>, at: usize) {
         let mut parked = self.parked.lock();
-        // Completed fetches are removed when the list would otherwise grow.
+        // Purge completed fetches only when the list is full, to amortize the cost.
         if parked.len() == parked.capacity() {
             parked.retain(|(fetch, _)| fetch.strong_count() > 0);
         }
@@ -173,8 +173,8 @@ impl DelayedFetches {
         fence(Ordering::SeqCst);
     }
 
-    /// Adds new records of the log to the parked fetches. Every append calls this, so it costs next to nothing without
-    /// parked fetches.
+    /// Counts the log's new bytes towards the parked fetches, and wakes those that have enough. Every append calls
+    /// this, so it must be cheap when no fetch is parked.
     pub fn on_new_records(&self, log: &Log) {
         // Cache the last measured range: most fetches have counted up to the same offset.
         let mut last = None;

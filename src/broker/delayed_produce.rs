@@ -10,7 +10,7 @@ use crate::partition::{LeaderAppend, Partition};
 
 /// An append that replicas in the ISR still lack.
 pub struct DelayedProduce<P> {
-    /// Its position in the response.
+    /// The position of the partition in the response.
     at: P,
     partition: Arc<Partition>,
     end_offset: Offset,

@@ -25,7 +25,7 @@ pub struct FormatOptions {
     pub ignore_formatted: bool,
     /// Feature levels that differ from the defaults.
     pub features: Vec<(String, i16)>,
-    /// The first users (`--add-scram`).
+    /// The initial SCRAM users (`--add-scram`).
     pub users: Vec<NewUser>,
 }
 
@@ -148,7 +148,7 @@ pub async fn quorum(
     };
     let timeout = Duration::from_millis(settings.election.request_timeout_ms.max(1));
     let transport = Arc::new(VoterTransport::new(config.node_id, addresses, timeout));
-    // No callback for new images: the broker polls the newest one (see `publisher`).
+    // No callback for new images: the broker gets the newest image from a watch channel (see `publisher`).
     Ok(Quorum::start(settings, logs.lock_of(&dir), controller, transport, |_| {}).await?.0)
 }
 

@@ -46,7 +46,7 @@ pub struct FollowerPartition {
 struct LeaderFetcher {
     node: NodeId,
     fetcher: Mutex<Fetcher>,
-    /// Notified when partitions are added or removed, to interrupt the pending fetch.
+    /// Notified when partitions are added, to interrupt the pending fetch.
     changed: Notify,
 }
 
@@ -96,7 +96,7 @@ impl Fetchers {
         by_leader.iter().filter_map(|(leader, fetcher)| Some((*leader, epoch(fetcher)?))).collect()
     }
 
-    /// Stops all fetchers, and returns when nothing is fetched any more.
+    /// Stops all fetchers, and waits until their tasks have ended.
     pub async fn stop(&self) {
         let fetchers = std::mem::take(&mut *self.by_leader.lock());
         for fetcher in fetchers.into_values() {

@@ -72,7 +72,7 @@ impl GroupCoordinators {
             }
             next
         };
-        // A coordinator that is loading now gets the view that is current when it has loaded.
+        // A coordinator that is loading now gets the latest view once it finishes loading.
         let latest = self.cluster_view.clone();
         let first = move || vec![Event::ClusterView(latest.lock().clone()), Event::DeleteOrphanedOffsets];
         self.shards.on_metadata(node, image, first);
@@ -140,8 +140,8 @@ impl Node {
         Ok(self.groups.shards.of(group)?.partition().clone())
     }
 
-    /// Adds the history of a group to the tagged fields of its description, if this broker coordinates it. Names of
-    /// topics that the client's `rights` do not allow it to describe are hidden.
+    /// Adds the rebalance history of a group to the tagged fields of its description, if this broker coordinates it.
+    /// Names of topics that the client's `rights` do not allow it to describe are hidden.
     pub async fn add_history(&self, group: &str, rights: &Authorization, fields: &mut TaggedFields) {
         let response = group_result(self.send_to_group(group, Request::GroupHistory(group.to_owned()))).await;
         if let Ok(Response::GroupHistory(mut events)) = response {
@@ -160,7 +160,7 @@ impl Node {
     }
 }
 
-/// Returns the deleted topics.
+/// Returns the names and ids of the topics deleted between `before` and `image`.
 fn deleted_topics(before: &Image, image: &Image, delta: &Delta) -> Vec<(TopicName, model::TopicId)> {
     let ids = delta.topics.keys().filter(|id| image.topic_by_id(**id).is_none());
     ids.filter_map(|id| before.topic_by_id(*id)).map(|topic| (topic.name.clone(), topic.id)).collect()

@@ -84,7 +84,7 @@ impl Housekeeping {
     }
 }
 
-/// Flushes segments after their roll. A separate task, since the disk may take long and checkpoints must not wait.
+/// Flushes rolled segments. Runs as a separate task, so that a slow flush does not delay checkpoints.
 async fn flush(node: Arc<Node>, stop: StopSignal) {
     while stop.sleep(TICK).await {
         let flushing = node.clone();

@@ -66,7 +66,8 @@ impl Node {
         match partition.on_follower_fetch(fetch, claimed) {
             Ok(Some(change)) => self.isr_changes.add(partition, change),
             Ok(None) => {}
-            // A request without an epoch may be based on older or newer metadata than this leader's.
+            // Without an epoch in the request, the leader cannot know whose metadata is stale, so it must not return
+            // UNKNOWN_LEADER_EPOCH.
             Err(ErrorCode::UnknownLeaderEpoch) if claimed == -1 => return Err(ErrorCode::NotLeaderOrFollower),
             Err(error) => return Err(error),
         }
@@ -107,7 +108,7 @@ impl<C: ControllerChannel<AlterPartitionRequest>> AlterPartitionSender<'_, C> {
                 AlterPartitionResponse::default()
             }
         };
-        // A partition can have several changes in a request. Their results have the same order.
+        // A partition can have several changes in a request. Their results come back in the same order.
         let mut results: BTreeMap<(TopicId, i32), VecDeque<&AlteredPartition>> = BTreeMap::new();
         for topic in &response.topics {
             for altered in &topic.partitions {
@@ -178,8 +179,8 @@ impl IsrManager {
         let (stop, mut stopped) = oneshot::channel();
         let (node, tasks) = (node.clone(), node.tasks.clone());
         let task = tasks.spawn("ISR changes", async move {
-            // Runs both side by side: neither a stream of ISR changes nor a controller that does not respond may keep a
-            // dead follower in the ISR.
+            // Sending and shrinking run concurrently: neither a stream of ISR changes nor a controller that does not
+            // respond may keep a dead follower in the ISR.
             let sending = async {
                 loop {
                     let pending = node.isr_changes.next().await;
@@ -211,7 +212,7 @@ impl IsrManager {
         Self { stop, task }
     }
 
-    /// Stops the task and waits for its end.
+    /// Stops the task and waits for it to finish.
     pub async fn stop(self) {
         let _ = self.stop.send(());
         if let Err(error) = self.task.await {

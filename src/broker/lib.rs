@@ -4,7 +4,7 @@
 //! 1. [`format()`] writes the directories' `meta.properties` before the first start, as `kafka-storage format` does.
 //! 2. [`Running::start`] binds listeners, opens directories and the metadata log, registers the broker, and returns
 //!    once clients are served.
-//! 3. [`Running::failed`] returns when the node cannot continue; the process is to exit then.
+//! 3. [`Running::failed`] returns when the node cannot continue; the process should then exit.
 //! 4. [`Running::stop`] does a controlled shutdown.
 
 mod alter_log_dirs;
@@ -96,7 +96,7 @@ pub struct Running {
     addresses: Vec<SocketAddr>,
     tasks: Essential,
     metadata: Metadata,
-    /// The traffic with controllers for votes and the metadata log.
+    /// Counters of the Raft traffic with controllers: votes and metadata log replication.
     raft_channel: Arc<ChannelMetrics>,
     controller: Option<RunningController>,
     broker: Option<RunningBroker>,
@@ -225,7 +225,7 @@ impl Running {
             let images = running.metadata.watch().0;
             let broker = tokio::select! {
                 biased;
-                // Checked before the broker is unfenced, so that it leads no partition while it cannot write.
+                // Abort the startup on a failure, so that a broker that cannot write is never unfenced.
                 reason = running.failed() => bail!(reason),
                 started = RunningBroker::start(node, bound, limits, images) => started?,
             };
@@ -265,7 +265,7 @@ impl Running {
         let _ = self.console.set(console);
     }
 
-    /// Returns how users of the console log in to this broker.
+    /// Returns the listener through which console users log in to this broker.
     ///
     /// # Errors
     /// The node is not a broker, or none of its listeners accepts users with a password.
@@ -282,7 +282,7 @@ impl Running {
         }
     }
 
-    /// Returns the clients that push their own metrics to this broker.
+    /// Returns a function that lists the clients that push their own metrics to this broker.
     pub fn clients(&self) -> Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync> {
         let node = self.broker.as_ref().map(|broker| broker.node.clone());
         Arc::new(move || {
@@ -332,8 +332,7 @@ impl Running {
     /// Stops in order: hands partition leadership over, refuses clients, flushes the logs, and marks the directories as
     /// cleanly shut down.
     ///
-    /// # Errors
-    /// A log or checkpoint could not be written; the next start recovers.
+    /// # Errors A log or checkpoint could not be written; the logs are recovered at the next startup.
     pub fn stop(self) -> NodeFuture<'static, anyhow::Result<()>> {
         Box::pin(self.stop_node())
     }
@@ -350,7 +349,7 @@ impl Running {
         if let Some(controller) = &self.controller {
             controller.registration.abort();
         }
-        // The controller's listener still serves: the other voters need it to elect another leader.
+        // Keep the controller's listener open during this step: the other voters need it to elect another leader.
         match &self.metadata {
             Metadata::Voter(quorum) => quorum.shutdown().await,
             Metadata::Observer(observer) => observer.shutdown().await,

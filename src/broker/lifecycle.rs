@@ -1,7 +1,7 @@
 //! Registers this broker with the controller, sends its heartbeats, and does its controlled shutdown
 //! (`BrokerLifecycleManager`).
 //!
-//! 1. [`Node::register`] registers this incarnation of the broker; it is fenced from then on.
+//! 1. [`Node::register`] registers this incarnation of the broker; it starts out fenced.
 //! 2. [`HeartbeatSender::start`] sends heartbeats until it is stopped.
 //! 3. [`BrokerLifecycle::unfence`] is called when all logs are loaded, and returns once the broker is unfenced.
 //! 4. [`BrokerLifecycle::shut_down`] moves partition leadership to other brokers.
@@ -228,8 +228,8 @@ impl Node {
             .with_previous_broker_epoch(registration.previous_epoch.0)
     }
 
-    /// Registers this incarnation of the broker. On return the published metadata includes the registration, and so
-    /// everything that was decided before it.
+    /// Registers this incarnation of the broker. On return the published metadata includes the registration, and
+    /// therefore all earlier metadata changes.
     ///
     /// # Errors
     /// The controller rejects the broker, or no controller has registered it within
@@ -275,7 +275,7 @@ impl Node {
         Ok(())
     }
 
-    /// Returns the part of a heartbeat that does not depend on the requested state.
+    /// Returns the part of a heartbeat that describes this broker: all but `want_fence` and `want_shut_down`.
     fn heartbeat_report(&self) -> BrokerHeartbeatRequest {
         let published = self.published();
         // Controllers know the cordoned directories field only if `metadata.version` supports it.

@@ -67,7 +67,7 @@ async fn bind_all(
 }
 
 /// The address of a host that Java would bind: an IPv4 one if there is any, so that clients which resolve the same name
-/// reach the listener. For "all addresses" it is the IPv6 wildcard, which takes both families.
+/// reach the listener. For "all addresses" it is the IPv6 wildcard, which accepts both IPv4 and IPv6.
 fn java_address(addresses: &[SocketAddr]) -> Option<SocketAddr> {
     let address = host::net::preferred(addresses)?;
     let takes_both = address.ip().is_unspecified() && host::net::has_ipv6();
@@ -104,7 +104,8 @@ pub async fn limits(config: &NodeConfig, image: &Image) -> Limits {
     }
 }
 
-/// Returns a limit for each listener. The broker-wide value is the default (`ListenerConnectionQuota`).
+/// Returns the limit configured as `key`, by listener name; unlimited listeners are omitted. The broker-wide value is
+/// the default (`ListenerConnectionQuota`).
 fn by_listener(config: &NodeConfig, key: &str) -> BTreeMap<String, u32> {
     let listeners = config.listeners.broker().chain(config.listeners.controller());
     let limits = listeners.filter_map(|listener| {
@@ -119,7 +120,7 @@ fn to_rate(limit: i32) -> u32 {
     if limit == i32::MAX { u32::MAX } else { limit.max(0) as u32 }
 }
 
-/// Returns the quotas `connection_creation_rate` by client address (KIP-612).
+/// Returns the `connection_creation_rate` quotas by client address (KIP-612).
 async fn ip_quotas(image: &Image) -> quotas::Limits {
     let mut limits = quotas::Limits::default();
     for (entity, quotas) in &image.client_quotas {

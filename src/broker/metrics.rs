@@ -49,9 +49,9 @@ const QUANTILES_INTERVAL_MS: u64 = 60_000;
 pub struct BrokerMetrics {
     /// The traffic of each topic.
     pub topics: BrokerTopicMetrics,
-    /// Replicas that were removed from an ISR.
+    /// Number of ISR shrinks.
     pub isr_shrinks: Counter,
-    /// Replicas that were added to an ISR.
+    /// Number of ISR expansions.
     pub isr_expands: Counter,
     requests: RequestMetrics,
     /// The metrics that clients push.
@@ -66,7 +66,7 @@ impl BrokerMetrics {
         self.are_served.load(Relaxed)
     }
 
-    /// Returns the histograms that record the times of this request.
+    /// Returns the histograms that record the latencies of this request; `None` if metrics are not served.
     pub fn times_of(&self, context: &Context) -> Option<Arc<RequestTimes>> {
         // Replica fetchers use the client id `broker-<id>-fetcher-<n>`, as in Apache Kafka.
         let is_follower = || context.client_id().starts_with("broker-") && context.client_id().contains("-fetcher-");
@@ -87,16 +87,16 @@ pub struct Sources {
     pub logs: Arc<LogManager>,
     pub images: watch::Receiver<AppliedImage>,
     pub status: watch::Receiver<Status>,
-    /// The traffic with controllers for votes and the metadata log.
+    /// Counters of the Raft traffic with controllers: votes and metadata log replication.
     pub raft_channel: Arc<ChannelMetrics>,
-    /// The node's voter, if it has the controller role.
+    /// The metadata quorum, if the node has the controller role.
     pub quorum: Option<Arc<Quorum>>,
 }
 
-/// The console of a node, once it serves clients.
+/// The web console of a node; unset until the node has started.
 pub type Console = Arc<OnceLock<Arc<dyn web::Pages>>>;
 
-/// The pages of a node.
+/// The HTTP endpoints of a node: metrics, health checks and the console.
 struct NodePages {
     sources: Sources,
     console: Console,
@@ -104,7 +104,7 @@ struct NodePages {
     unclean_elections: Option<UncleanElections>,
     /// The start of the current window of the request time quantiles.
     quantiles_since: Mutex<Instant>,
-    /// Connections to the leaders of other partitions.
+    /// Connections to other brokers, to fetch end offsets for consumer lag; `None` without the broker role.
     pool: Option<Pool>,
     /// Held while the metrics are collected, so that only one scrape runs at a time.
     collecting: tokio::sync::Mutex<()>,
@@ -209,7 +209,8 @@ impl NodePages {
         written.await.unwrap_or_default()
     }
 
-    /// Returns true if a new window starts, at most once a minute. Quantiles cover the last one to two minutes.
+    /// Starts a new quantile window and returns true if the current one is at least a minute old. Quantiles cover the
+    /// last one to two minutes.
     fn starts_interval(&self) -> bool {
         let mut since = self.quantiles_since.lock();
         let is_over = since.elapsed_ms() >= QUANTILES_INTERVAL_MS;

@@ -82,7 +82,7 @@ pub struct Node {
     pub txn_verifications: AddPartitionsToTxnManager,
     /// The block of producer ids of this broker.
     pub producer_ids: ProducerIds,
-    /// Log directories of replicas that wait to be sent to the controller (KIP-858).
+    /// Assignments of replicas to log directories, not yet reported to the controller (KIP-858).
     pub pending_assignments: Mutex<BTreeMap<(TopicId, PartitionIndex), DirectoryId>>,
     /// Replicas that are moving to another log directory.
     pub alter_log_dirs: AlterLogDirsManager,
@@ -95,7 +95,7 @@ pub struct Node {
     pub tokens: DelegationTokens,
     /// The keys that sign OAUTHBEARER tokens.
     pub json_web_keys: JsonWebKeys,
-    /// `None` if all clients may do everything.
+    /// The ACL authorizer; `None` if none is configured, in which case everything is allowed.
     authorizer: Option<Arc<Authorizer>>,
     epoch: AtomicI64,
     /// The session of this broker's requests to itself.
@@ -184,7 +184,8 @@ impl Node {
         })
     }
 
-    /// Returns this node, for tasks that keep it alive. `None` only while the node is being dropped.
+    /// Returns an owning reference to this node, for tasks that outlive the caller. `None` only while the node is being
+    /// dropped.
     pub fn me(&self) -> Option<Arc<Self>> {
         self.me.upgrade()
     }
@@ -237,12 +238,12 @@ impl Node {
         self.config.store(Arc::new(config));
     }
 
-    /// Returns false if all clients may do everything.
+    /// Returns true if an authorizer is configured.
     pub fn has_authorizer(&self) -> bool {
         self.authorizer.is_some()
     }
 
-    /// Returns the rights of a request's client.
+    /// Returns the permissions of the client that sent a request.
     pub fn authorization(&self, context: &Context) -> Authorization {
         Authorization::new(self.authorizer.as_ref(), &self.image.load().image, context)
     }
@@ -340,7 +341,7 @@ impl Node {
 
     /// Returns the addresses of the unfenced brokers among `leaders`, on the listener of this request (KIP-951).
     pub fn brokers_among(&self, leaders: &BTreeSet<NodeId>, context: &Context) -> Vec<BrokerAddress> {
-        // Most responses name no leader, and need no list.
+        // Skip the broker lookup in the common case: the response has no leader hints.
         let brokers = if leaders.is_empty() { Vec::new() } else { self.alive_brokers(context) };
         brokers.into_iter().filter(|broker| leaders.contains(&broker.node)).collect()
     }

@@ -42,7 +42,7 @@ pub struct Partition {
     pub consumer_fetches: DelayedFetches,
     /// Fetches of followers, parked until enough records are appended, committed or not.
     pub follower_fetches: DelayedFetches,
-    /// The task that moves this replica to another log directory, while it waits for records.
+    /// Wakes the task that moves this replica to another log directory when records are appended.
     pub log_dir_move: Watchers,
     /// Produce requests with acks=all and coordinators, parked until the high watermark passes their records or the
     /// leadership ends (`DelayedProduce`).
@@ -50,9 +50,9 @@ pub struct Partition {
     /// DeleteRecords requests, parked until the low watermark reaches their offset or the leadership ends
     /// (`DelayedDeleteRecords`).
     pub delayed_deletes: Watchers,
-    /// The traffic of the topic.
+    /// The topic's traffic counters, shared by its partitions.
     pub metrics: Arc<TopicMetrics>,
-    /// Rules for record batches, from the topic's configuration.
+    /// Validation rules for record batches, from the topic's configuration.
     pub rules: ArcSwap<Rules>,
     /// Held for reading during appends, so that none is in progress while the leadership or the log changes.
     role: RwLock<Role>,
@@ -140,8 +140,8 @@ impl Partition {
         let mut role = self.role.write();
         let epoch = leadership.leader_epoch;
         if epoch > self.leader_epoch() || matches!(*role, Role::Follower { .. }) {
-            // The epoch starts without waiting for its first record: OffsetForLeaderEpoch returns where the previous
-            // one ended.
+            // Start the epoch now, not with its first record, so that OffsetForLeaderEpoch can return where the
+            // previous one ended.
             self.log().begin_epoch(epoch)?;
         }
         let isr_config = self.isr_config(lag_max_ms);
@@ -164,7 +164,7 @@ impl Partition {
         // miss the high watermark.
         self.apply_effects(&self.log(), &effects);
         drop(role);
-        // Deletions no longer wait for brokers that have just been removed from the replicas.
+        // Wake DeleteRecords requests: they no longer wait for brokers that have just been removed from the replicas.
         self.delayed_deletes.wake();
         Ok(())
     }
@@ -280,7 +280,7 @@ impl Partition {
         let _ = self.decide(|leader, now| Ok(leader.on_config(isr_config, now, &*self.brokers)));
     }
 
-    /// Compares the leader epoch `claimed` by a client with the current one; -1 means that the client names none
+    /// Compares the leader epoch `claimed` by a client with the current one; -1 means that the client did not send one
     /// (KIP-320).
     ///
     /// # Errors
@@ -316,7 +316,8 @@ impl Partition {
         IsrConfig { min_insync, lag_max_ms }
     }
 
-    /// Runs a decision of the leader and applies its effects on the log. Returns `None` if this broker does not lead.
+    /// Runs a decision of the leader and applies its effects on the log. Returns the ISR change to propose, if any; the
+    /// outer `None` means that this broker is not the leader.
     fn decide(
         &self,
         decide: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,

@@ -34,12 +34,12 @@ impl Partitions {
         self.unopened.lock().insert((topic, partition));
     }
 
-    /// Removes and returns the partitions whose logs are to be opened again.
+    /// Removes and returns the partitions whose logs failed to open, for a retry.
     pub fn take_unopened(&self) -> BTreeSet<(TopicId, PartitionIndex)> {
         std::mem::take(&mut *self.unopened.lock())
     }
 
-    /// Returns true if there are partitions whose logs are to be opened again.
+    /// Returns true if any log failed to open and awaits a retry.
     pub fn has_unopened(&self) -> bool {
         !self.unopened.lock().is_empty()
     }

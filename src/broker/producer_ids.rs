@@ -5,14 +5,14 @@ use tokio::sync::Mutex;
 
 use crate::node::Node;
 
-/// The unused rest of this broker's block.
+/// The ids that remain in this broker's current block.
 #[derive(Default)]
 pub struct ProducerIds {
     unused: Mutex<std::ops::Range<i64>>,
 }
 
 impl Node {
-    /// Returns an unused producer id; allocates a new block if the present one is used up.
+    /// Returns an unused producer id; allocates a new block if the current one is used up.
     ///
     /// # Errors
     /// The error of AllocateProducerIds, or COORDINATOR_LOAD_IN_PROGRESS without an active controller; clients retry.

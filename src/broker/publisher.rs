@@ -52,15 +52,15 @@ impl Publisher {
         }))
     }
 
-    /// Stops the task after the image in progress.
+    /// Stops the task once it has finished applying the current image.
     pub async fn stop(self) {
         self.0.stop().await;
     }
 }
 
 impl Node {
-    /// Applies the newest image if it is newer than the published one, else tries again to open logs that failed.
-    /// Returns false if such logs remain. Blocks on the disk.
+    /// Applies the newest image if it is newer than the published one, and retries logs that failed to open. Returns
+    /// false if some still need a retry. Blocks on the disk.
     pub fn apply_newest_image(&self, newest: &AppliedImage) -> bool {
         let published = self.published();
         let offset = newest.end.0 - 1;
@@ -99,8 +99,8 @@ impl Node {
         }
         self.alter_log_dirs.metadata_watchers.wake();
         if !delta.brokers.is_empty() {
-            // A broker in controlled shutdown waits until all others have applied its changes. Heartbeats report the
-            // published offset, so the next one is sent only after the image is published.
+            // A broker in controlled shutdown waits until all other brokers have seen its leaderships move. Heartbeats
+            // report the published offset, so send one now that the image is published.
             self.lifecycle.wake();
         }
         self.remove_stopped_replicas(&before.image, &image, &delta);

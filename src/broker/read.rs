@@ -21,7 +21,7 @@ const PARTITION_BYTES: usize = 60;
 pub struct FetchPartition {
     /// The topic id; zero if the request has an unknown topic name.
     pub topic: TopicId,
-    /// False if the client may not read it.
+    /// False if the client is not authorized to read the topic.
     pub is_authorized: bool,
     pub index: PartitionIndex,
     /// The first offset to read.
@@ -46,11 +46,11 @@ pub struct FetchParams {
     /// Limit for the size of the response.
     pub max_bytes: usize,
     pub reader: Reader,
-    /// The rack of a consumer that may be sent to a closer replica.
+    /// The rack of a consumer that may be redirected to a closer replica.
     pub client_rack: Option<Arc<ClientRack>>,
     /// Number of bytes to wait for.
     pub min_bytes: usize,
-    /// Limit for the wait.
+    /// Maximum time to wait for `min_bytes`.
     pub max_wait_ms: u64,
 }
 
@@ -62,7 +62,7 @@ pub enum Reader {
         /// True if the client can fetch from followers (KIP-392).
         from_followers: bool,
     },
-    /// A follower and its broker epoch, or -1. It sees all records, and its fetch offset shows how far it has
+    /// A follower and its broker epoch (-1 if unknown). It sees all records, and its fetch offset shows how far it has
     /// replicated.
     Follower(NodeId, BrokerEpoch),
 }
@@ -94,7 +94,7 @@ impl FetchResult {
         self.bytes >= params.min_bytes || self.urgent || params.max_wait_ms == 0 || self.partitions.is_empty()
     }
 
-    /// Returns the approximate size of the response: that of the records, and some bytes for each of their partitions.
+    /// Returns the approximate size of the response: the records, plus a fixed overhead per partition with records.
     pub fn response_size(&self) -> usize {
         let with_records = self.partitions.iter().filter(|partition| partition.records.is_some()).count();
         self.bytes + with_records * PARTITION_BYTES
@@ -105,7 +105,7 @@ impl FetchResult {
         self.throttled
     }
 
-    /// Replaces UNKNOWN_TOPIC_ID with another error, given the index of the partition in the fetch.
+    /// Replaces UNKNOWN_TOPIC_ID with the error that `instead` returns for the partition's index in the fetch.
     pub fn replace_unknown_topic_ids(&mut self, instead: impl Fn(usize) -> ErrorCode) {
         for (at, partition) in self.partitions.iter_mut().enumerate() {
             if partition.error == Some(ErrorCode::UnknownTopicId) {
@@ -174,7 +174,8 @@ impl Node {
                 result.throttled += bytes;
             }
             let is_redirected = data.preferred_read_replica != NodeId::NONE;
-            // No more records fit after the end of a segment (`DelayedFetch.tryComplete`, case F).
+            // Respond at once if the read ended at a segment boundary: waiting would add no records
+            // (`DelayedFetch.tryComplete`, case F).
             let ends_segment = data.records.as_ref().is_some_and(|FileSlice(slice)| slice.ends_at_roll);
             result.urgent |= data.error.is_some() || data.diverging.is_some() || is_redirected || ends_segment;
             result.partitions.push(data);
@@ -259,7 +260,7 @@ fn read_partition(
     };
     if let Some(preferred) = selector.and_then(|selector| selector.select(node.id(), partition, requested.fetch_offset))
     {
-        // A consumer that is sent to a closer replica gets no records here.
+        // A consumer that is redirected to a closer replica gets no records here.
         return Ok(fetch::Partition { preferred_read_replica: preferred, aborted: None, ..data });
     }
     data.diverging = diverging(partition, requested)?;
@@ -301,8 +302,8 @@ fn read_partition(
     Ok(data)
 }
 
-/// Returns the epoch and end offset where the reader's log diverges from this one, if it does: its last epoch ended
-/// earlier here (KIP-595).
+/// Returns the epoch and end offset where the reader's log diverges from this one, if it does: the reader's last
+/// fetched epoch ends at a lower offset in this log, or is missing from it (KIP-595).
 fn diverging(partition: &Partition, requested: &FetchPartition) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
     if requested.last_fetched_epoch < 0 {
         return Ok(None);

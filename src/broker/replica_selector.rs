@@ -1,4 +1,4 @@
-//! Sends consumers to a replica in their own rack, if `replica.selector.class` is the rack-aware selector (KIP-392,
+//! Redirects consumers to a replica in their own rack, if `replica.selector.class` is the rack-aware selector (KIP-392,
 //! `RackAwareReplicaSelector`).
 
 use std::collections::BTreeMap;
@@ -20,8 +20,7 @@ const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
 
 /// Rejects unknown selectors: no Java class can be loaded here.
 ///
-/// # Errors
-/// `replica.selector.class` has another value.
+/// # Errors `replica.selector.class` names an unsupported class.
 pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
     match config.replication.selector_class.as_deref() {
         None | Some("" | BY_RACK | LEADER) => Ok(()),
@@ -65,7 +64,8 @@ impl Node {
 }
 
 impl ReplicaSelector<'_> {
-    /// Returns the replica to read from if it is a better one than the leader on this node.
+    /// Returns the preferred read replica for a fetch at offset `from`; `None` if the consumer should stay on this
+    /// broker.
     pub fn select(&self, leader: NodeId, partition: &Partition, from: Offset) -> Option<NodeId> {
         let candidates = partition.candidates(from)?.into_iter();
         let reachable = candidates.filter_map(|candidate| Some((candidate, self.racks.get(&candidate.node)?.clone())));

@@ -104,7 +104,7 @@ impl Pair {
             log_dirs: node(&follower).logs.online_ids(),
             previous_epoch: BrokerEpoch(-1),
         };
-        // Its own metadata no longer changes after its registration as its own controller.
+        // The follower runs a controller of its own. Wait for its registration, the last change to that metadata.
         node(&follower).controllers.until_applied(|image| !image.controllers.is_empty()).await;
         let request = node(&follower).registration_request(leader.cluster_id(), registration);
         let registered = node(&leader).controllers.call(request).await.unwrap();
@@ -226,7 +226,7 @@ async fn a_follower_that_stops_fetching_leaves_the_isr_and_rejoins() {
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
     node(&pair.follower).fetchers.stop().await;
-    // Waits for the follower until it leaves the ISR, and is acknowledged then.
+    // The produce request is acknowledged only once the follower has left the ISR.
     assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 1));
     assert_eq!(pair.replica(&pair.follower).log().end_offset(), Offset(1));
     until("the ISR has shrunk in the metadata", || pair.isr() == [1]).await;

@@ -30,8 +30,8 @@ impl TestClient {
         Self { requests, responses }
     }
 
-    /// Sends a request in a version that has the layout of version `layout`, and returns the response, which must have
-    /// nothing but the layout's fields.
+    /// Encodes a request as version `layout`, sends it with `version` in its header, and returns the response, which
+    /// must decode as version `layout` with no bytes left over.
     pub async fn send<R: Request>(&mut self, version: i16, layout: i16, request: &R) -> R::Response {
         let name = format!("API {} version {version}", R::KEY);
         let mut frame = BytesMut::from(wire::client::encode_request(request, layout, CORRELATION_ID, "test").unwrap());

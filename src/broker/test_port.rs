@@ -1,10 +1,10 @@
-//! Ports for tests whose nodes must know the addresses of the controllers before these start.
+//! Ports for tests whose nodes must know the addresses of the controllers in advance.
 
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Returns a free port, another one at each call. The port is below the ephemeral range, so that no socket of a parallel
-/// test gets it before the node binds it.
+/// Returns a free port, a different one on each call. The port is below the ephemeral range, so that no socket of a
+/// parallel test gets it before the node binds it.
 pub fn free_port() -> u16 {
     static CALLS: AtomicU32 = AtomicU32::new(0);
     loop {

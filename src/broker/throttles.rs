@@ -48,7 +48,8 @@ impl Rate {
         self.free_at().is_some()
     }
 
-    /// Returns the time when the rate is within its limit again if nothing more is copied; `None` if it is already.
+    /// Returns the uptime at which the rate drops back to its limit if nothing more is copied; `None` if the limit is
+    /// not exceeded.
     pub fn free_at(&self) -> Option<Timestamp> {
         self.0.lock().free_at(host::clock::uptime())
     }

@@ -10,7 +10,7 @@ use storage::log::LogConfig;
 
 use crate::throttles::ThrottledReplicas;
 
-/// Configuration of one topic: its own overrides over the broker's defaults.
+/// Configuration of one topic: the broker's defaults with the topic's overrides applied.
 pub struct TopicSettings {
     /// Configuration of its logs.
     pub log: LogConfig,
@@ -23,7 +23,7 @@ pub struct TopicSettings {
 }
 
 impl TopicSettings {
-    /// The configuration of `topic` in the image, over the node's defaults.
+    /// Resolves the configuration of `topic` from its overrides in `image` and the node's defaults.
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
         let own = settings(image, &ConfigResource::topic(topic));
         let config = TopicConfig::new(node, &own).or_else(|error| {

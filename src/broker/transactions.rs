@@ -49,7 +49,7 @@ impl TransactionCoordinators {
     pub fn on_metadata(&self, node: &Node, image: &Image) {
         let now = settings(&node.config(), image);
         let has_changed = std::mem::replace(&mut *self.settings.lock(), now.clone()) != now;
-        // A coordinator that is loading now gets the settings that are current when it has loaded.
+        // A coordinator that is loading now gets the latest settings once it finishes loading.
         let latest = self.settings.clone();
         self.shards.on_metadata(node, image, move || vec![Event::Settings(latest.lock().clone())]);
         if has_changed {
@@ -98,7 +98,7 @@ fn settings(config: &NodeConfig, image: &Image) -> Settings {
     }
 }
 
-/// Returns the error in the form that the client knows: older ones get INVALID_PRODUCER_EPOCH for PRODUCER_FENCED.
+/// Translates PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for clients that predate it.
 pub fn client_error(context: &Context, error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::ProducerFenced if !context.knows_producer_fenced() => ErrorCode::InvalidProducerEpoch,

@@ -24,7 +24,7 @@ pub struct TransactionalAppend {
     pub partitions: Vec<(Arc<Partition>, Sequence)>,
 }
 
-/// For each partition the check to append with, or the error of the coordinator.
+/// One result per partition: the check that the log must apply to the append, or the reason why verification failed.
 pub type VerificationResults = Vec<Result<TransactionCheck, ErrorCode>>;
 
 impl Node {

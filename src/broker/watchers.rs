@@ -19,7 +19,7 @@ impl Watchers {
     /// Parks `waiter` until it is dropped; each [`Watchers::wake`] notifies it. Check the awaited condition afterwards.
     pub fn park(&self, waiter: &Arc<Notify>) {
         let mut parked = self.parked.lock();
-        // Dropped waiters are removed when the list would otherwise grow.
+        // Purge dropped waiters only when the list is full, to amortize the cost.
         if parked.len() == parked.capacity() {
             parked.retain(|waiter| waiter.strong_count() > 0);
         }
@@ -42,7 +42,7 @@ impl Watchers {
         Self::wake_each(&[self]);
     }
 
-    /// Wakes all waiters of several lists. Every append calls this, so empty lists cost next to nothing.
+    /// Wakes all waiters of several lists. Every append calls this, so empty lists are skipped without locking.
     pub fn wake_each(lists: &[&Self]) {
         fence(Ordering::SeqCst);
         lists.iter().filter(|list| list.has_parked.load(Ordering::Relaxed)).for_each(|list| list.notify());

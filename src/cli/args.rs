@@ -44,7 +44,7 @@ pub enum Command {
     Serve(Serve),
     /// Formats the log directories of a node, as `kafka-storage format` does.
     Format(Format),
-    /// Runs a node with the settings of KAFKA_* variables, as the image `apache/kafka` does.
+    /// Runs a node configured by KAFKA_* variables, as the image `apache/kafka` does.
     Container(Container),
     #[command(flatten)]
     Tool(Box<tools::Tool>),
@@ -96,7 +96,7 @@ pub struct Format {
     pub add_scram: Vec<String>,
 }
 
-/// Runs a node with the settings of environment variables.
+/// Runs a node configured by environment variables.
 ///
 /// KAFKA_LOG_DIRS sets `log.dirs`, and so on. Log directories are formatted at the first start, with the cluster id in
 /// CLUSTER_ID.
@@ -133,7 +133,7 @@ pub struct Topics {
     /// Creates a topic.
     #[arg(long, requires = "topic")]
     pub create: bool,
-    /// Describes a topic, or all.
+    /// Describes one topic, or all topics.
     #[arg(long)]
     pub describe: bool,
     /// Deletes a topic.

@@ -1,4 +1,4 @@
-//! `ottla container`: runs a node as the images `apache/kafka` and `confluentinc/cp-kafka` do, with the settings of
+//! `ottla container`: runs a node as the images `apache/kafka` and `confluentinc/cp-kafka` do, configured by
 //! environment variables.
 
 use anyhow::{Context, anyhow};
@@ -39,7 +39,7 @@ pub fn container(args: &Container) -> Result<(), Failure> {
     let cluster_id = cluster_id.as_deref().unwrap_or(CLUSTER_ID);
     match broker::format(&config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {
         Ok(messages) => messages.iter().for_each(|message| tracing::info!("{message}")),
-        // Kafka's image keeps the id of formatted directories, whatever the variable says.
+        // Kafka's image keeps the cluster id of already formatted directories, regardless of CLUSTER_ID.
         Err(error) if matches!(error.downcast_ref(), Some(FormatError::OtherCluster { .. })) => {
             tracing::warn!("CLUSTER_ID has no effect: {error}");
         }

@@ -6,7 +6,7 @@ use config::Settings;
 use security::Mechanism;
 use security::jaas::{self, LoginModule};
 
-/// The option of the JVM with the path of the file.
+/// The JVM option that names the JAAS file.
 const OPTION: &str = "-Djava.security.auth.login.config=";
 
 /// Adds the login modules of the file, if `KAFKA_OPTS` names one.
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_section_of_a_listener_comes_first() {
+    fn a_listeners_own_section_takes_precedence() {
         let text = "KafkaServer { x.PlainLoginModule required user_a=\"1\"; x.ScramLoginModule required; \
                     x.OAuthBearerLoginModule required; };\n\
                     inner.KafkaServer { x.PlainLoginModule required user_b=\"2\"; };";

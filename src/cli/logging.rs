@@ -13,7 +13,7 @@ use crate::args::LogFormat;
 /// voter; the `quorum` crate logs the relevant events itself.
 const LEVELS: &str = "info,openraft=off";
 
-/// Installs the logger. RUST_LOG has a level, or levels by crate such as `info,storage=debug`.
+/// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.
 pub fn start(format: LogFormat) {
     let levels = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
     let levels: Option<Targets> = levels.and_then(|text| text.parse().ok());

@@ -69,7 +69,7 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
     outcome
 }
 
-/// Returns the configuration of a file, or of a single-node cluster without one, with `overrides` applied.
+/// Reads the configuration from `file`, or uses the single-node defaults if there is none, and applies `overrides`.
 pub fn read(file: Option<&Path>, overrides: &[String]) -> Result<NodeConfig, Failure> {
     let read = match file {
         None => {
@@ -94,7 +94,7 @@ pub fn read(file: Option<&Path>, overrides: &[String]) -> Result<NodeConfig, Fai
     read.map_err(|error| Failure::InvalidUsage(anyhow!(error.plain().to_string())))
 }
 
-/// Returns the configuration that `settings` result in, with variables such as `${env:NAME}` replaced.
+/// Builds the configuration from `settings`, with variables such as `${env:NAME}` replaced.
 pub fn resolve(mut settings: Settings) -> Result<NodeConfig, ConfigError> {
     config::resolve_providers(&mut settings, &ProcessEnvironment)?;
     NodeConfig::from_settings(settings)

@@ -52,8 +52,8 @@ impl Login {
     /// or `None` if the session never expires (KIP-368).
     ///
     /// # Errors
-    /// The connection broke, this node gets no token or ticket, or the other node rejects the login; the message has its
-    /// reason.
+    /// The connection broke, this node cannot obtain a token or ticket, or the other node rejects the login; the
+    /// message gives the reason.
     pub(crate) async fn authenticate(
         &self,
         host: &str,
@@ -91,7 +91,7 @@ impl Login {
         Ok((lifetime_ms > 0).then(|| since.plus_ms(lifetime_ms / 100 * REAUTHENTICATION_PERCENT)))
     }
 
-    /// Returns the exchange with its first token.
+    /// Starts a SASL exchange, and returns it along with the first token to send.
     async fn start(&self, host: &str) -> io::Result<(Exchange, Vec<u8>)> {
         let (mechanism, user, password) = match self {
             Self::Password { mechanism, user, password } => (*mechanism, user.clone(), password.clone()),

@@ -11,7 +11,7 @@ use tls::ClientTls;
 
 use crate::{Login, RequestSender, ResponseReceiver};
 
-/// Makes the connections to a listener of other nodes, as its security protocol demands. The default is PLAINTEXT.
+/// Sets up connections to other nodes according to their listener's security protocol. The default is PLAINTEXT.
 #[derive(Clone, Debug, Default)]
 pub struct ChannelBuilder {
     /// Encrypts the connections, for SSL and SASL_SSL.

@@ -10,8 +10,8 @@ use wire::client::{self, ClientRequest, PeerVersions};
 use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login};
 
-/// A connection to another node. After an error it is unusable and must be replaced. A call that times out or is
-/// cancelled leaves it usable: the late response is skipped.
+/// A connection to another node. After an error it is unusable and must be replaced. However, a call that reaches its
+/// deadline or is cancelled while waiting for its response leaves it usable: the late response is skipped.
 #[derive(Debug)]
 pub struct Connection {
     requests: RequestSender,
@@ -24,9 +24,9 @@ pub struct Connection {
     client_id: String,
     /// The correlation id of the last request.
     correlation_id: i32,
-    /// Responses that are still expected, those of cancelled calls included.
+    /// The number of outstanding responses, including responses to cancelled calls.
     expected: usize,
-    /// An error has occurred, or a frame was written in part only.
+    /// True after an error or a partially written frame.
     is_broken: bool,
     /// The result of [`Connection::negotiate`].
     peer_versions: Option<PeerVersions>,
@@ -80,8 +80,8 @@ impl Connection {
     /// Sends a request and returns its response.
     ///
     /// # Errors
-    /// The connection broke, the response is invalid, or it does not arrive before the deadline. The peer does not
-    /// support the request, if the versions were negotiated.
+    /// The connection broke, the response is invalid, or it does not arrive before the deadline. Also fails if version
+    /// negotiation showed that the peer does not support the request.
     pub async fn call<R: ClientRequest>(&mut self, request: &R, deadline: Instant) -> io::Result<R::Response> {
         let call = self.call_unbounded(request, None);
         host::task::timeout_at(deadline, call).await.map_err(|_| io::ErrorKind::TimedOut)?

@@ -37,8 +37,8 @@ pub struct ResponseReceiver {
 /// `receive_buffer_bytes` of -1 keeps the operating system's default.
 ///
 /// # Errors
-/// Every address refused the connection, or none accepted it before the deadline; the message names the address. The
-/// node's certificate is not trusted, or it rejects the login.
+/// Every address refused the connection, or none accepted it before the deadline; the message names the address. Also
+/// fails if the node's certificate is not trusted, or the node rejects the login.
 pub async fn connect(
     host: &str,
     port: u16,
@@ -79,7 +79,7 @@ pub async fn open(
 }
 
 impl RequestSender {
-    /// Sends frames on an unencrypted stream.
+    /// Creates a sender for an unencrypted stream.
     pub fn new(write: host::net::WriteHalf) -> Self {
         Self { write: WriteHalf::Plaintext(write), metrics: None }
     }

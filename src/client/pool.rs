@@ -10,7 +10,7 @@ use wire::client::ClientRequest;
 
 use crate::{ChannelBuilder, Connection};
 
-/// Limit for idle connections to one node.
+/// The maximum number of idle connections to one node.
 pub(crate) const MAX_IDLE: usize = 8;
 /// Longest time for which a connection stays idle: the default `connections.max.idle.ms` of Kafka's clients. Brokers
 /// close theirs after 10 minutes.
@@ -49,8 +49,8 @@ impl Pool {
         Self { client_id, channel, idle: Mutex::default() }
     }
 
-    /// Sends a request and returns its response, without retries. After an error the request may have been executed all
-    /// the same.
+    /// Sends a request and returns its response, without retries. After an error the request may still have been
+    /// executed.
     ///
     /// # Errors
     /// The node cannot be reached, or does not respond within the timeout.
@@ -75,8 +75,8 @@ impl Pool {
         response
     }
 
-    /// Takes an idle connection out of the pool, and closes those that have been idle for too long, or that lead to an
-    /// earlier address of the node.
+    /// Takes an idle connection out of the pool, and closes those that have been idle for too long, were closed by the
+    /// peer, or use a stale address of the node.
     pub(crate) fn take(&self, to: &Address, now: Instant) -> Option<Connection> {
         let max_idle_ms = MAX_IDLE_TIME.as_secs() * 1_000;
         let mut idle = self.idle.lock();

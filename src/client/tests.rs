@@ -1,4 +1,4 @@
-//! A peer whose responses each test decides.
+//! A mock peer whose responses are scripted by each test.
 
 mod connection;
 mod pool;
@@ -88,7 +88,7 @@ fn allocated(producer_id: i64) -> AllocateProducerIdsResponse {
     AllocateProducerIdsResponse::default().with_producer_id_start(producer_id.into())
 }
 
-/// A deadline that only a test that hangs reaches.
+/// Returns a deadline that is reached only if the test hangs.
 fn far() -> Instant {
     monotonic().plus_ms(20_000)
 }

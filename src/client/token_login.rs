@@ -40,7 +40,7 @@ impl TokenLogin {
     /// Returns a valid token.
     ///
     /// # Errors
-    /// There is no token, or it has expired.
+    /// No valid token could be retrieved, and the cached token is missing or has expired.
     pub(crate) async fn token(&self) -> io::Result<String> {
         let mut current = self.current.lock().await;
         let now = host::clock::now();

@@ -19,7 +19,7 @@ pub enum ConfigSource {
     StaticBroker = 4,
     /// The default value.
     Default = 5,
-    /// The level of a logger.
+    /// A log level that was set dynamically.
     DynamicBrokerLogger = 6,
     /// The client metrics subscription's own value.
     ClientMetrics = 7,
@@ -72,7 +72,7 @@ impl DescribedConfig {
         self.source == ConfigSource::Default
     }
 
-    /// Returns the number of its type on the wire; 0 is unknown.
+    /// Returns the wire code of the config's type; 0 if the key is unknown.
     pub fn kind_code(&self) -> i8 {
         self.kind.map_or(0, ConfigType::code)
     }
@@ -314,6 +314,6 @@ pub(crate) fn resolve_group(node: &NodeConfig, overrides: &Settings) -> Result<R
 /// Returns whether IncrementalAlterConfigs supports APPEND and SUBTRACT for this key: only lists do
 /// (`KafkaConfigSchema.isSplittable`).
 pub fn is_list(scope: Scope, name: &str) -> bool {
-    let static_only = scope == Scope::Broker && dynamic_only().any(|key| key.name == name);
-    !static_only && key(scope, name).is_some_and(|key| key.kind == ConfigType::List)
+    let is_dynamic_only = scope == Scope::Broker && dynamic_only().any(|key| key.name == name);
+    !is_dynamic_only && key(scope, name).is_some_and(|key| key.kind == ConfigType::List)
 }

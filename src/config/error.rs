@@ -1,4 +1,4 @@
-//! Errors of configurations, with Kafka's messages.
+//! Configuration errors, with Kafka's messages.
 
 use model::ErrorCode;
 

@@ -43,7 +43,7 @@ impl ConfigType {
         }
     }
 
-    /// Returns the number on the wire; 0 is an unknown key.
+    /// Returns the type's code on the wire.
     pub const fn code(self) -> i8 {
         self as i8
     }
@@ -52,9 +52,9 @@ impl ConfigType {
 /// The value of a key that is not set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Default {
-    /// None: the key must be set.
+    /// There is no default: the key must be set.
     Required,
-    /// Null, which mostly means that another key applies.
+    /// Null, which usually means that another key applies.
     Null,
     /// This value, as written in a properties file.
     Is(&'static str),

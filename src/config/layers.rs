@@ -33,8 +33,8 @@ impl Layers {
         Self { file: Arc::new(file), ..Self::default() }
     }
 
-    /// Merges the layers. With `clamped`, dynamic assignment intervals are kept within their bounds, as on a running
-    /// broker. Without it, validation rejects values outside of the bounds.
+    /// Merges the layers. With `clamped`, dynamic values of `group.*.assignment.interval.ms` are clamped to their
+    /// bounds, as on a running broker. Without it, validation rejects values outside of the bounds.
     pub(crate) fn effective(&self, clamped: bool) -> Settings {
         let mut all = (*self.file).clone();
         overlay(&mut all, &self.cluster);
@@ -74,8 +74,8 @@ fn clamp(settings: &mut Settings) {
     }
 }
 
-/// The keys that cannot be set dynamically at this level, grouped by reason (`DynamicBrokerConfig.validateConfigs`).
-/// Values are not checked.
+/// The keys that cannot be set dynamically at a given level (per broker or cluster-wide), grouped by reason
+/// (`DynamicBrokerConfig.validateConfigs`). Values are not checked.
 #[derive(Debug, std::default::Default)]
 pub(crate) struct Misplaced {
     pub(crate) read_only: Vec<String>,
@@ -128,7 +128,7 @@ pub(crate) fn check_dynamic_value(name: &str, value: &str) -> Result<(), ConfigE
     }
 }
 
-/// Splits dynamic settings into those that a broker can use, and the names of the others.
+/// Returns the dynamic settings that a broker can apply, and the names of the settings that it must ignore.
 pub(crate) fn usable(settings: &Settings, per_broker: bool) -> (Settings, Vec<String>) {
     let misplaced = Misplaced::of(settings.keys().map(String::as_str), per_broker);
     let bad = |name: &String, value: &String| {

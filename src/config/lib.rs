@@ -8,8 +8,8 @@
 //! - In a container, [`container_settings`] takes the settings from environment variables instead.
 //! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
 //! - [`TopicConfig::new`] returns the effective configuration of a topic.
-//! - [`describe()`] has the content of DescribeConfigs responses. The `validate_*` functions accept or reject changes of
-//!   dynamic configs.
+//! - [`describe()`] returns the content of DescribeConfigs responses. The `validate_*` functions accept or reject
+//!   changes of dynamic configs.
 
 mod address;
 mod container;

@@ -13,18 +13,18 @@ pub enum FindingKind {
     Invalid,
     /// No such key exists.
     Unknown,
-    /// A future version of Apache Kafka will not have the key.
+    /// A future version of Apache Kafka will remove the key.
     Deprecated,
     /// The setting is accepted but ignored.
     NoEffect,
 }
 
-/// Something that should be changed in a file.
+/// A problem found in a configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The kind.
     pub kind: FindingKind,
-    /// The key, if the finding is about one.
+    /// The key concerned; `None` if the finding is not tied to a single key.
     pub key: Option<String>,
     /// The explanation.
     pub message: String,
@@ -47,7 +47,7 @@ const REMOVED: &[(&str, &str)] = &[
 
 const DEPRECATED: &[(&str, &str)] = &[
     ("log.cleaner.enable", "from Kafka 5.0 on, the log cleaner is always enabled"),
-    ("group.coordinator.rebalance.protocols", "from Kafka 5.0 on, the feature group.version selects them"),
+    ("group.coordinator.rebalance.protocols", "from Kafka 5.0 on, the feature group.version selects the protocols"),
 ];
 
 /// Keys, or their prefixes, that are accepted but not used, with the reason.
@@ -123,7 +123,7 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
     findings
 }
 
-/// Returns the reason for a key. Names that end with a dot are prefixes.
+/// Returns the explanation that `table` lists for a key. Table entries that end with a dot match as prefixes.
 fn find(table: &[(&str, &'static str)], name: &str) -> Option<&'static str> {
     let is_it = |entry: &str| name == entry || (entry.ends_with('.') && name.starts_with(entry));
     table.iter().find(|(entry, _)| is_it(entry)).map(|(_, reason)| *reason)

@@ -16,7 +16,7 @@ const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 pub struct Listeners {
     /// Every bound listener, in the order of `listeners`.
     pub all: Vec<Listener>,
-    /// The names of the controller listeners in upper case (`controller.listener.names`). Brokers connect to the first.
+    /// The names of the controller listeners, as written in `controller.listener.names`. Brokers connect to the first.
     pub controller_names: Vec<String>,
     /// The advertised endpoints for clients and brokers. A port of 0 must be replaced by the bound one.
     pub advertised: Vec<Listener>,
@@ -101,7 +101,7 @@ fn protocol_named(name: &str, key: &str) -> Result<SecurityProtocol, ConfigError
 }
 
 /// Parses `key:value` pairs (`Csv.parseCsvMap`). They are split at the last colon, so that keys may be IPv6 addresses.
-/// The error for an entry without a colon is that of Java's `substring`.
+/// The error for an entry without a colon mimics the Java `substring` exception that Kafka reports.
 pub(crate) fn csv_map(key: &str, text: &str) -> Result<Vec<(String, String)>, ConfigError> {
     if text.is_empty() {
         return Ok(Vec::new());

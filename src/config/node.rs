@@ -15,7 +15,7 @@ use crate::sections::{
 };
 use crate::{ConfigError, Hint, Scope, Value, address, hint, parse_override, parse_properties, rules};
 
-/// The address on which metrics are served over HTTP.
+/// The key for the address on which metrics are served over HTTP.
 pub const METRICS_LISTENER: &str = "ottla.metrics.listener";
 
 /// The default of [`METRICS_LISTENER`] when the console is enabled.
@@ -27,11 +27,11 @@ pub const METRICS_NAMING: &str = "ottla.metrics.naming";
 /// The key that enables the console, which is served on the address of [`METRICS_LISTENER`].
 pub const CONSOLE_ENABLE: &str = "ottla.console.enable";
 
-/// The address of the schema registry that the console uses.
+/// The key for the URL of the schema registry that the console uses.
 pub const SCHEMA_REGISTRY_URL: &str = "ottla.schema.registry.url";
 const MAX_DECOMPRESSED_MESSAGE_BYTES: &str = "max.decompressed.message.bytes";
 
-/// The keys that are not in the table of Apache Kafka 4.3.1.
+/// The keys that Ottla supports in addition to those of Apache Kafka 4.3.1.
 const OWN_KEYS: [&str; 5] =
     [METRICS_LISTENER, METRICS_NAMING, CONSOLE_ENABLE, SCHEMA_REGISTRY_URL, MAX_DECOMPRESSED_MESSAGE_BYTES];
 
@@ -40,9 +40,9 @@ const OWN_KEYS: [&str; 5] =
 pub struct NodeConfig {
     /// `node.id`.
     pub node_id: NodeId,
-    /// True if `process.roles` has `broker`.
+    /// True if `process.roles` contains `broker`.
     pub is_broker: bool,
-    /// True if `process.roles` has `controller`.
+    /// True if `process.roles` contains `controller`.
     pub is_controller: bool,
     /// Bound and advertised listeners.
     pub listeners: Listeners,
@@ -76,8 +76,7 @@ pub struct NodeConfig {
     pub server: ServerConfig,
     /// Defaults for new topics.
     pub topics: TopicsConfig,
-    /// Maintenance of the log directories, and the log cleaner. [`crate::TopicConfig`] has the configs of single
-    /// topics.
+    /// Maintenance of the log directories, and the log cleaner. [`crate::TopicConfig`] holds the per-topic configs.
     pub logs: ServerLogsConfig,
     /// Fetch requests and sessions.
     pub fetch: FetchConfig,
@@ -134,7 +133,7 @@ impl NodeConfig {
     /// node's own in `broker`. Read-only keys and invalid values are ignored, and their names are returned.
     ///
     /// # Errors
-    /// [`ConfigError`] if the values contradict each other. The caller then keeps the present configuration.
+    /// [`ConfigError`] if the values contradict each other. The caller then keeps the current configuration.
     pub fn with_dynamic(&self, cluster: &Settings, broker: &Settings) -> Result<(Self, Vec<String>), ConfigError> {
         let (cluster, mut ignored) = usable(cluster, false);
         let (broker, also) = usable(broker, true);
@@ -262,5 +261,5 @@ fn max_decompressed_message_bytes(resolved: &Resolved) -> Result<i32, ConfigErro
     // The default is Java's maximum array size.
     let Some(value) = resolved.raw.get(MAX_DECOMPRESSED_MESSAGE_BYTES) else { return Ok(i32::MAX - 8) };
     let parsed = value.trim().parse().ok().filter(|bytes| *bytes >= 0);
-    parsed.ok_or_else(|| ConfigError::Rule(format!("{MAX_DECOMPRESSED_MESSAGE_BYTES}: {value} is no number of bytes")))
+    parsed.ok_or_else(|| ConfigError::Rule(format!("{MAX_DECOMPRESSED_MESSAGE_BYTES}: {value} is not a valid size")))
 }

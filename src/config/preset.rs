@@ -24,7 +24,7 @@ pub fn container() -> Settings {
     ])
 }
 
-/// Returns `settings` with what every single-node cluster needs.
+/// Returns `settings` plus the settings that every single-node cluster needs.
 fn of_one_node<const N: usize>(settings: [(&str, &str); N]) -> Settings {
     let common = [
         ("process.roles", "broker,controller"),

@@ -1,4 +1,5 @@
-//! The broker keys that are the defaults of topic and group keys (`ServerTopicConfigSynonyms`), and the keys of listeners.
+//! The broker keys that are the defaults of topic and group keys (`ServerTopicConfigSynonyms`), and listener-prefixed
+//! keys.
 
 use crate::{Key, Scope, key};
 
@@ -99,7 +100,7 @@ static LISTENER_MECHANISM: &[&str] = &[
     "connections.max.reauth.ms",
 ];
 
-/// Returns the key that describes the values of `listener.name.NAME.KEY` or `listener.name.NAME.MECHANISM.KEY`
+/// Returns the definition of `KEY`, given `listener.name.NAME.KEY` or `listener.name.NAME.MECHANISM.KEY`
 /// (`AbstractConfig.valuesWithPrefixOverride`).
 pub(crate) fn listener_key(name: &str) -> Option<&'static Key> {
     let base = listener_base(name)?;

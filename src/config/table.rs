@@ -30,7 +30,8 @@ mod topic;
 mod transactions;
 mod txn_verification;
 
-/// The broker keys. Kafka's order of declaration determines the order in DescribeConfigs where names have equal hashes.
+/// The broker keys. Kafka's order of declaration determines the order in DescribeConfigs among names in the same hash
+/// bucket.
 static BROKER: &[&[Key]] = &[
     remote_storage::ROWS,
     server::ROWS,

@@ -11,9 +11,9 @@ use crate::{ConfigError, NodeConfig, Scope, keys};
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicConfig {
     values: TopicValues,
-    /// True if `cleanup.policy` has `compact`.
+    /// True if `cleanup.policy` contains `compact`.
     pub compact: bool,
-    /// True if `cleanup.policy` has `delete`.
+    /// True if `cleanup.policy` contains `delete`.
     pub delete: bool,
     /// True if `message.timestamp.type` is `LogAppendTime`.
     pub log_append_time: bool,

@@ -1,4 +1,4 @@
-//! The ACLs, and the reasons of the authorizer's decisions.
+//! The ACLs, and the reasons for the authorizer's decisions.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, ListedAcl};
@@ -37,7 +37,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
     Ok(layout::page("Access", "Access", &content))
 }
 
-/// Explains the decision about the operation that the user asks for.
+/// Explains the authorizer's decision for the operation entered in the form; `None` if the form is incomplete.
 async fn decision(request: &Request, cluster: Cluster) -> Result<Option<Markup>, Failure> {
     let parameters = ["principal", "operation", "resource"].map(|name| Some((name, request.parameter(name)?)));
     let [Some(principal), Some(operation), Some(resource)] = parameters else { return Ok(None) };

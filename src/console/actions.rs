@@ -10,21 +10,21 @@ use crate::{Failure, required};
 /// The paths of the action pages.
 const PATHS: [&str; 8] = ["/seek", "/abort", "/terminate", "/move", "/drain", "/configure", "/allow", "/revoke"];
 
-/// Returns true if the page at this path takes forms.
+/// Returns true if the page at this path accepts POST requests.
 pub fn is_at(path: &str) -> bool {
     PATHS.contains(&path)
 }
 
-/// A change that a user plans with a form.
+/// An admin action, and the form that configures it.
 struct Action {
     title: String,
     /// The section of the console.
     section: &'static str,
-    /// The page about the thing that changes.
+    /// The URL of the "back" link: the page of the affected resource.
     back: String,
     /// The input fields of the form, if there are any.
     fields: Option<Markup>,
-    /// The command with its arguments; `None` until the user has chosen.
+    /// The command with its arguments; `None` until the user has filled in the form.
     command: Option<Command>,
 }
 
@@ -35,7 +35,7 @@ struct Command {
     options: Vec<String>,
     /// The positional arguments.
     arguments: Vec<String>,
-    /// True if the command runs with `--no-wait`, because the change takes too long for a page.
+    /// True if the command runs with `--no-wait`, because the change takes too long to wait for in an HTTP request.
     in_background: bool,
 }
 
@@ -81,7 +81,7 @@ impl Command {
         words
     }
 
-    /// Returns the command for a shell.
+    /// Returns the command line, quoted for a shell.
     fn line(&self) -> String {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_=.,:/@".contains(it);
         let quote = |word: String| match word.chars().all(is_plain) {
@@ -95,7 +95,7 @@ impl Command {
     }
 }
 
-/// Returns the page of a change; `None` if there is none at the path.
+/// Renders an action page: GET shows a dry run, POST runs the command. Returns `None` if the path is not an action.
 pub async fn page(request: &Request, cluster: Cluster) -> Option<Result<Markup, Failure>> {
     let action = match request.path.as_str() {
         "/seek" => seek(request),
@@ -220,7 +220,7 @@ fn terminate(request: &Request) -> Result<Action, Failure> {
     })
 }
 
-/// Moves the replicas of a topic to other brokers, or changes their number.
+/// Moves the replicas of a topic to other brokers, or changes the replication factor.
 fn move_replicas(request: &Request) -> Result<Action, Failure> {
     let topic = required(request, "topic")?;
     let (brokers, count) = (request.parameter("brokers"), request.parameter("replicas"));
@@ -324,7 +324,7 @@ fn access_change(title: String, mut command: Command, resource: &str) -> Result<
     Ok(Action { title, section: "Access", back: "/access".to_owned(), fields: None, command: Some(command) })
 }
 
-/// Returns a field of a form.
+/// Renders a labelled text input, prefilled from the request.
 pub fn field(request: &Request, name: &str, title: &str, placeholder: &str) -> Markup {
     html! { label { (title) input name=(name) value=[request.parameter(name)] placeholder=(placeholder); } }
 }

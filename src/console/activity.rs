@@ -12,7 +12,7 @@ pub async fn rebalances(cluster: &mut Cluster, group: &DescribedGroup) -> Markup
         h2 { "Why it rebalanced" }
         @match events {
             Err(error) => p.quiet { (error) },
-            Ok(events) if events.is_empty() => p.quiet { "Its coordinator does not know." },
+            Ok(events) if events.is_empty() => p.quiet { "The coordinator has no rebalance history." },
             Ok(events) => (event_table(&events)),
         }
     }
@@ -38,7 +38,7 @@ pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Markup 
         h2 { "Who writes" }
         @match producers {
             Err(error) => p.quiet { (error) },
-            Ok(producers) if producers.is_empty() => p.quiet { "No client, since its leaders started." },
+            Ok(producers) if producers.is_empty() => p.quiet { "No writes since the leaders started." },
             Ok(producers) => (producer_table(&producers)),
         }
     }

@@ -11,10 +11,10 @@ use serde_json::{Map, Value, json};
 const MAX_DEPTH: usize = 64;
 /// The maximum size of a decoded value, in bytes. A few input bytes can expand to many nulls or long field names.
 const MAX_DECODED_BYTES: usize = 4 << 20;
-/// The approximate size of a value without its text, in bytes.
+/// The approximate memory overhead of each decoded value, in bytes.
 const VALUE_BYTES: usize = 40;
 
-/// A schema with the types that it names.
+/// A schema and its named types.
 #[derive(Debug)]
 pub struct Schema {
     root: Value,
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_bytes_cannot_cost_much() {
+    fn decoded_size_and_depth_are_bounded() {
         let nulls = Schema::new(r#"{"type": "array", "items": "null"}"#).unwrap();
         assert_eq!(nulls.decode(&[0xfe, 0xff, 0xff, 0xff, 0xff, 0x7f, 0]), None);
         let name = "x".repeat(10_000);

@@ -15,15 +15,15 @@ use crate::layout::{self, Column, link};
 /// Returns the latest changes of the cluster, the latest first.
 pub type Changes = Arc<dyn Fn() -> Vec<Arc<Change>> + Send + Sync>;
 
-/// The number of partitions of a change that are shown at once.
+/// The number of partitions shown per change before the rest are collapsed.
 const SHOWN: usize = 3;
 
-/// A change as a user may see it.
+/// A change, restricted to what the user is authorized to see.
 pub struct VisibleChange {
     change: Arc<Change>,
-    /// The listed partitions whose topics the user may describe.
+    /// The indexes into `change.listed` of the partitions whose topics the user may describe.
     partitions: Vec<usize>,
-    /// The text that a filter compares: the cause and the topics.
+    /// The text that the name filter searches: the cause and the topics.
     text: String,
 }
 
@@ -36,7 +36,7 @@ pub async fn list(request: &Request, mut cluster: Cluster, changes: Option<&Chan
         (filter)
         (table(&shown))
         p.quiet {
-            "A change of many partitions lists the first of them. These are the latest changes since the snapshot "
+            "Large changes list only their first partitions. These are the latest changes since the snapshot "
             "of the metadata that this broker loaded at its start, at most 2,000."
         }
     };

@@ -16,8 +16,8 @@ const SHOWN: [(&str, &str); 3] = [
 ];
 
 pub async fn page(request: &Request, mut cluster: Cluster, clients: Option<&Clients>) -> Result<Markup, Failure> {
-    // An authorization check: the page shows the clients of all users, so it requires Describe on the cluster, as this
-    // request does.
+    // Called only as an authorization check. The page shows the clients of all users, so it requires Describe on the
+    // cluster, which ListPartitionReassignments also requires.
     queries::reassignments(&mut cluster).await?;
     let clients = clients.map(|clients| clients()).unwrap_or_default();
     if let Some(id) = request.parameter("id") {
@@ -57,7 +57,7 @@ fn table(clients: &[ClientReport]) -> Markup {
     layout::table(columns, clients.iter().map(row))
 }
 
-/// Returns the largest value of a metric; a dash if the client does not push it.
+/// Returns the largest value of the metrics whose names end with `end`; a dash if there is none.
 fn largest(client: &ClientReport, end: &str) -> String {
     let values = client.metrics.iter().filter(|metric| metric.name.ends_with(end)).map(|metric| metric.value);
     values.filter(|value| value.is_finite()).reduce(f64::max).map_or_else(|| "–".to_owned(), number)

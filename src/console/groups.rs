@@ -75,7 +75,7 @@ fn members(group: &DescribedGroup) -> Markup {
     layout::table(columns, group.members.iter().map(row))
 }
 
-/// Returns the table of committed offsets. `unread` has the timestamps of the first unread records.
+/// Returns the table of committed offsets. `unread` contains the timestamps of the first unread records.
 fn offsets(group: &DescribedGroup, unread: &BTreeMap<TopicPartition, i64>) -> Markup {
     let client = |id: &String| group.members.iter().find(|member| member.id == *id).map(|member| &member.client_id);
     let columns = [

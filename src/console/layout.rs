@@ -1,4 +1,4 @@
-//! The frame of all pages, their tables and the format of values.
+//! The shared page layout, tables, pagination and value formatting.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use web::Request;
 /// The number of rows of a table on one page.
 const ROWS: usize = 100;
 
-/// The sections of the console, with their addresses.
+/// The sections of the console, with their URL paths.
 const SECTIONS: [(&str, &str); 8] = [
     ("Overview", "/"),
     ("Topics", "/topics"),
@@ -21,7 +21,7 @@ const SECTIONS: [(&str, &str); 8] = [
     ("Access", "/access"),
 ];
 
-/// Returns a page of a section.
+/// Renders a full page, with `section` highlighted in the navigation.
 pub fn page(title: &str, section: &str, content: &Markup) -> Markup {
     html! {
         (DOCTYPE)
@@ -54,13 +54,13 @@ pub fn message(text: &str) -> Markup {
 /// A column of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Column {
-    /// Has text.
+    /// A text column with this title.
     Text(&'static str),
-    /// Has numbers, which are aligned at the right.
+    /// A right-aligned numeric column with this title.
     Number(&'static str),
 }
 
-/// Returns a table. On a narrow screen it scrolls by itself.
+/// Returns a table. On a narrow screen it scrolls horizontally.
 pub fn table<const N: usize>(columns: [Column; N], rows: impl IntoIterator<Item = [Markup; N]>) -> Markup {
     let class = |column: &Column| matches!(column, Column::Number(_)).then_some("number");
     html! {
@@ -86,7 +86,7 @@ pub fn table<const N: usize>(columns: [Column; N], rows: impl IntoIterator<Item 
     }
 }
 
-/// Returns the form that filters a list by name, and the entries of the requested page with links to the others.
+/// Filters a list by name. Returns the entries on the requested page, and the filter form with pagination links.
 pub fn filtered<T>(request: &Request, mut entries: Vec<T>, name: impl Fn(&T) -> &str) -> (Vec<T>, Markup) {
     let filter = request.parameter("name").unwrap_or_default();
     entries.retain(|entry| name(entry).contains(filter));
@@ -103,14 +103,14 @@ pub fn filtered<T>(request: &Request, mut entries: Vec<T>, name: impl Fn(&T) -> 
     (rows, markup)
 }
 
-/// Returns the numbers of the rows on the requested page.
+/// Returns the range of row indexes on the requested page.
 pub fn shown(request: &Request) -> Range<i32> {
     let page = request.parameter("page").and_then(|page| page.parse::<i32>().ok()).unwrap_or(1).max(1);
     let first = (page - 1).saturating_mul(ROWS as i32);
     first..first.saturating_add(ROWS as i32)
 }
 
-/// Returns the entries of the requested page, with links to the others if there are any.
+/// Returns the entries of the requested page, and the pagination links.
 pub fn paged<T>(request: &Request, entries: Vec<T>) -> (Vec<T>, Markup) {
     let pages = entries.len().div_ceil(ROWS);
     let page =
@@ -131,13 +131,13 @@ pub fn paged<T>(request: &Request, entries: Vec<T>) -> (Vec<T>, Markup) {
     (rows, markup)
 }
 
-/// Returns the address of a page with parameters.
+/// Builds a URL from a path and query parameters.
 pub fn link(path: &str, parameters: &[(&str, &str)]) -> String {
     let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish();
     format!("{path}?{query}")
 }
 
-/// Returns a number with spaces between groups of three digits.
+/// Formats a number with spaces between groups of three digits.
 pub fn number(number: i64) -> String {
     let digits = number.unsigned_abs().to_string();
     let mut text = if number < 0 { "−".to_owned() } else { String::new() };
@@ -151,12 +151,12 @@ pub fn number(number: i64) -> String {
     text
 }
 
-/// Returns a number; a dash if it is unknown.
+/// Formats a number, or returns a dash if it is unknown.
 pub fn number_if_known(value: Option<i64>) -> String {
     value.map_or_else(|| "–".to_owned(), number)
 }
 
-/// Returns a size in the largest unit that makes it at least 1.
+/// Formats a size in the largest unit that makes it at least 1.
 pub fn bytes(bytes: i64) -> String {
     let mut size = bytes as f64 / 1024.0;
     if size < 1.0 {
@@ -171,7 +171,7 @@ pub fn bytes(bytes: i64) -> String {
     format!("{size:.1} TiB")
 }
 
-/// Returns a time, with its age.
+/// Renders a timestamp and its age.
 pub fn time(ms: i64) -> Markup {
     html! {
         time { (tools::queries::format_datetime(ms)) }
@@ -191,7 +191,7 @@ pub fn age(ms: i64) -> Option<String> {
     })
 }
 
-/// Returns node ids.
+/// Formats node ids as a comma-separated list.
 pub fn ids(ids: &[i32]) -> String {
     ids.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -3,7 +3,7 @@
 //! Each page is rendered on the server from [`tools::queries`], with the user's permissions: the console logs in to the
 //! broker with the user's name and password, like any client. Pages need no scripts.
 //!
-//! [`Console`] implements [`web::Pages`]. Each other module has one page or two.
+//! [`Console`] implements [`web::Pages`]. Most other modules render one or two pages.
 
 mod access;
 mod actions;
@@ -64,7 +64,7 @@ pub type Clients = Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync>;
 enum Failure {
     /// The request names something that does not exist, or lacks a parameter.
     NotFound(String),
-    /// The cluster cannot answer.
+    /// A query or the login failed, or a parameter is invalid.
     Tool(ToolError),
 }
 
@@ -75,8 +75,8 @@ impl From<ToolError> for Failure {
 }
 
 impl Console {
-    /// Makes the console. Its users log in to `listener`. `schema_registry` is the address of a registry, which has the
-    /// schemas of Avro values.
+    /// Creates the console. Its users log in to `listener`. `schema_registry` is the URL of the registry used to decode
+    /// keys and values.
     pub fn new(listener: UserListener, schema_registry: Option<String>) -> Self {
         let pages = Semaphore::new(MAX_PAGES);
         Self { listener, schemas: SchemaRegistry::new(schema_registry), clients: None, changes: None, pages }
@@ -92,7 +92,7 @@ impl Console {
         Self { changes: Some(changes), ..self }
     }
 
-    /// Connects to the broker with the rights of a user.
+    /// Connects to the broker as the given user, trying each supported SASL mechanism in turn.
     async fn connect(&self, credentials: Option<&Credentials>) -> Result<Cluster, ToolError> {
         let (user, password) = credentials.map_or(("", ""), |it| (it.user.as_str(), it.password.as_str()));
         let mut outcome = Err(ToolError::Login("log in with a user of the cluster".to_owned()));
@@ -121,7 +121,7 @@ impl Console {
             return Some(Page { status: StatusCode::OK, content_type: "text/css", body: STYLE.into() });
         }
         if !self.listener.needs_login() && !self.is_called_by_own_name(&request.host) {
-            let message = "call this console by its IP address, or as localhost";
+            let message = "open this console by its IP address, or as localhost";
             return Some(Page::text(StatusCode::FORBIDDEN, message));
         }
         // Waiting pages occupy HTTP connections that health checks need, so the wait is limited.
@@ -141,7 +141,7 @@ impl Console {
         })
     }
 
-    /// Makes the requested page; `None` if there is none.
+    /// Renders the requested page; `None` if the path is unknown.
     async fn make(&self, request: &Request, cluster: Cluster) -> Option<Result<Page, Failure>> {
         let markup = match request.path.as_str() {
             "/" => overview::page(cluster).await,

@@ -1,4 +1,4 @@
-//! The first page: the problems of the cluster, and its brokers.
+//! The home page: the problems of the cluster, and its brokers.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, Health, ListedBroker};

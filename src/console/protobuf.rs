@@ -1,4 +1,4 @@
-//! Shows Protobuf messages without their schema, by the numbers of their fields, as `protoc --decode_raw` does.
+//! Shows Protobuf messages without their schema, by field number, as `protoc --decode_raw` does.
 //!
 //! See the [encoding](https://protobuf.dev/programming-guides/encoding/).
 

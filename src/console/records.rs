@@ -14,9 +14,9 @@ use crate::{Failure, required};
 
 /// The number of records on a page.
 const LIMIT: usize = 50;
-/// The part of a key or value that a list reads, in bytes.
+/// The maximum number of bytes kept per key or value in the record list.
 const READ_BYTES: usize = 4 << 10;
-/// The part of a value that the page of its record shows, in bytes.
+/// The maximum number of bytes shown per key or value on a record's own page.
 const MAX_VALUE_BYTES: usize = 256 << 10;
 /// The number of headers that the page of a record shows.
 const MAX_HEADERS: usize = 100;

@@ -60,7 +60,7 @@ fn summary(partitions: &[PartitionState]) -> Markup {
     }
 }
 
-/// Returns a table of partitions. `copied` has the progress of those that are being reassigned, in percent.
+/// Returns a table of partitions. `copied` contains the progress of those that are being reassigned, in percent.
 fn table(partitions: &[PartitionState], copied: &[Option<i64>]) -> Markup {
     let columns = [
         Column::Text("Partition"),

@@ -11,7 +11,7 @@ use crate::avro;
 
 /// The maximum number of cached schemas.
 const MAX_SCHEMAS: usize = 1_000;
-/// The number of schemas that are fetched for one page.
+/// The maximum number of schemas fetched for one page.
 const MAX_FETCHES: usize = 10;
 /// The timeout for fetching all schemas of one page.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -23,7 +23,7 @@ pub struct SchemaRegistry {
     /// The address of the registry; `None` if there is none.
     url: Option<String>,
     schemas: Mutex<BTreeMap<i32, Entry>>,
-    /// The last time at which the registry did not respond.
+    /// The time of the last request timeout.
     silent_since: Mutex<Option<Instant>>,
 }
 
@@ -86,7 +86,7 @@ impl SchemaRegistry {
         found
     }
 
-    /// Returns true if the registry has not responded lately.
+    /// Returns true during the backoff after a request to the registry timed out.
     fn is_silent(&self) -> bool {
         let since = *self.silent_since.lock().unwrap_or_else(PoisonError::into_inner);
         since.is_some_and(|since| since.elapsed_ms() < RETRY_MS)

@@ -1,4 +1,4 @@
-//! Pages of a running broker.
+//! Tests of the console's pages against a running broker.
 
 mod activity;
 mod groups;
@@ -127,7 +127,7 @@ async fn records_are_found_by_key_and_shown_as_text() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_login_the_console_is_called_by_its_own_name() {
+async fn without_a_login_foreign_host_names_are_rejected() {
     let (_dir, running, console) = start(&[]).await;
     for (host, status) in
         [("127.0.0.1", StatusCode::OK), ("[::1]", StatusCode::OK), ("example.com", StatusCode::FORBIDDEN)]
@@ -139,7 +139,7 @@ async fn without_a_login_the_console_is_called_by_its_own_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn offsets_move_once_the_user_has_seen_the_new_ones() {
+async fn offsets_are_reset_only_after_confirmation() {
     let (_dir, running, console) = start(&[]).await;
     let mut cluster = console.connect(None).await.ok().unwrap();
     write(&mut cluster, "orders", &[("1", "first"), ("2", "second"), ("3", "third")]).await;

@@ -11,7 +11,7 @@ use crate::schemas::Schema;
 
 /// JSON is pretty-printed only up to this size, because indentation can make it much longer.
 const MAX_INDENTED_BYTES: usize = 32 << 10;
-/// The part of a key or value that a list shows, in characters.
+/// The maximum number of characters shown per key or value in a list.
 const SHOWN_CHARACTERS: usize = 400;
 /// The size of the schema registry prefix: a zero magic byte and the schema id.
 const SCHEMA_PREFIX_BYTES: usize = 5;
@@ -28,7 +28,8 @@ pub fn schema_id(bytes: &[u8]) -> Option<(i32, &[u8])> {
     }
 }
 
-/// Decodes a value with the schema of its prefix.
+/// Decodes a value with the schema that its prefix names. Returns the schema id and the value; `None` if the schema is
+/// unknown or does not match.
 fn decode(bytes: &[u8], schemas: &Schemas) -> Option<(i32, Value)> {
     let (id, rest) = schema_id(bytes)?;
     let value = match schemas.get(&id).map(|schema| &**schema) {
@@ -40,7 +41,7 @@ fn decode(bytes: &[u8], schemas: &Schemas) -> Option<(i32, Value)> {
     Some((id, value?))
 }
 
-/// Returns bytes for a list: text as it is, other bytes in hexadecimal.
+/// Renders a truncated key or value for a list: decoded with its schema if possible, otherwise as text or hexadecimal.
 pub fn short(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
     let Some(bytes) = bytes else { return html! { span.quiet { "null" } } };
     if let Some((id, value)) = decode(bytes, schemas) {
@@ -63,7 +64,7 @@ pub fn short(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
     }
 }
 
-/// Returns bytes for the page of a record: JSON with indentation, other text as it is, and other bytes in lines of 16.
+/// Renders a key or value for a record's own page: as pretty-printed JSON, plain text, or a hex dump.
 pub fn long(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
     let Some(bytes) = bytes else { return html! { span.quiet { "null" } } };
     if let Some((_, value)) = decode(bytes, schemas) {

@@ -56,7 +56,7 @@ fn check(acl: &Acl) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Deletes the ACLs that match any of the filters. The reply has the ACLs of each filter.
+/// Deletes the ACLs that match any of the filters. The reply lists the ACLs that each filter matched.
 pub(crate) fn delete_acls(image: &Image, filters: &[AclFilter]) -> Decision {
     let mut deleted = BTreeSet::new();
     let results: Vec<Result<Vec<Acl>, ApiError>> = filters

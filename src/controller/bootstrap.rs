@@ -22,8 +22,8 @@ pub fn default_features() -> Vec<Record> {
 }
 
 impl Controller {
-    /// Writes the bootstrap records to an empty log. If there are records, only aborts a transaction that an earlier
-    /// controller left open.
+    /// Writes the bootstrap records to an empty log. If the log is already bootstrapped, only aborts a transaction that
+    /// an earlier controller left open.
     pub(crate) fn bootstrap(&mut self, image: &Image, request: Bootstrap) -> Decision {
         self.become_active();
         let mut records: Vec<Record> = Vec::new();
@@ -54,8 +54,8 @@ impl Controller {
         Decision::atomic(records, Reply::Bootstrap(Ok(())))
     }
 
-    /// Returns the cluster-wide default of `min.insync.replicas`. Eligible leader replicas require one value for all
-    /// brokers (KIP-966).
+    /// Returns the record that makes this node's static `min.insync.replicas` the cluster-wide default. Eligible leader
+    /// replicas require one value for all brokers (KIP-966).
     pub(crate) fn cluster_min_isr(&self) -> ConfigRecord {
         let value = self.config.node.value(MIN_ISR).and_then(config::Value::as_i64).unwrap_or(1);
         ConfigRecord {

@@ -25,7 +25,7 @@ use crate::partition_change::BrokerChange;
 use crate::sessions::BrokerSession;
 use crate::{ApiError, BrokerHeartbeat, BrokerStatus, Controller, Decision, Reply};
 
-/// Rejects requests of an earlier incarnation of a broker, with STALE_BROKER_EPOCH.
+/// Returns STALE_BROKER_EPOCH unless the broker is registered with this broker epoch.
 pub(crate) fn check_epoch(image: &Image, broker: NodeId, epoch: BrokerEpoch) -> Result<(), ApiError> {
     let stale = |message| Err(ApiError::new(ErrorCode::StaleBrokerEpoch, message));
     match image.brokers.get(&broker).map(|registered| registered.broker_epoch) {
@@ -85,7 +85,7 @@ impl Controller {
         Decision::of(records, Reply::BrokerHeartbeat(Ok(status)))
     }
 
-    /// `BrokerHeartbeatManager.calculateNextBrokerState`.
+    /// Returns the broker's state after a heartbeat (`BrokerHeartbeatManager.calculateNextBrokerState`).
     fn next_state(&self, image: &Image, now: BrokerState, caught_up: bool, request: &BrokerHeartbeat) -> BrokerState {
         let leads = || image.topics().flat_map(|topic| topic.partitions.values()).any(|it| it.leader == request.broker);
         match now {
@@ -193,7 +193,7 @@ fn reports_failed_directory(image: &Image, request: &BrokerHeartbeat) -> bool {
         && broker.log_dirs.iter().any(|dir| request.offline_log_dirs.contains(dir))
 }
 
-/// The state of a broker (`BrokerControlState`). The module's documentation has the transitions.
+/// The state of a broker (`BrokerControlState`). The module documentation lists the transitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BrokerState {
     Fenced,
@@ -205,8 +205,8 @@ enum BrokerState {
 }
 
 impl BrokerState {
-    /// Returns the present state. Controlled shutdowns are soft state: a new active controller starts with `Unfenced`,
-    /// until the broker repeats its request.
+    /// Returns the broker's current state. Controlled shutdowns are soft state: a new active controller treats the
+    /// broker as `Unfenced` until it asks to shut down again.
     fn of(broker: &RegisterBrokerRecord, session: &BrokerSession) -> Self {
         match (broker.fenced, session.controlled_shutdown_offset) {
             (true, _) => Self::Fenced,

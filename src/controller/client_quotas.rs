@@ -9,7 +9,7 @@ use model::ErrorCode;
 use crate::topics::MAX_RECORDS;
 use crate::{AlterClientQuotas, ApiError, Decision, QuotaAlteration, Reply};
 
-/// The permitted values of a quota.
+/// The numeric type of a quota's value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum QuotaType {
     Double,
@@ -86,7 +86,7 @@ fn alter(
     Ok(records)
 }
 
-/// Checks an entity, and returns the quotas that it may have.
+/// Validates an entity, and returns the quota keys that can be set for it, with their types.
 fn quotas_of(
     entity: &QuotaEntity,
     unknown_hosts: &BTreeSet<String>,

@@ -62,7 +62,8 @@ impl Controller {
         self.finish(image, request.validate_only, records, results)
     }
 
-    /// Validates changes to one resource and returns their records. `is_new`: the same decision creates the resource.
+    /// Validates changes to one resource and returns their records. `is_new` skips the check that the resource exists,
+    /// for a topic that the same request creates.
     pub(crate) fn alter_resource(
         &mut self,
         image: &Image,

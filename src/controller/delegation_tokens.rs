@@ -16,7 +16,7 @@ pub struct CreateDelegationToken {
     pub token_id: String,
     /// The principal that the token is for.
     pub owner: KafkaPrincipal,
-    /// The client.
+    /// The principal that sent the request.
     pub requester: KafkaPrincipal,
     /// The principals that may renew the token, besides its owner.
     pub renewers: Vec<KafkaPrincipal>,
@@ -27,11 +27,12 @@ pub struct CreateDelegationToken {
 /// A RenewDelegationToken or ExpireDelegationToken request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChangeDelegationToken {
-    /// The id; `None` if no token has the HMAC of the request.
+    /// The token id; `None` if no token matches the HMAC in the request.
     pub token_id: Option<String>,
-    /// The client.
+    /// The principal that sent the request.
     pub requester: KafkaPrincipal,
-    /// The time until the token expires.
+    /// The requested time until the token expires. If it is negative, a renewal uses `delegation.token.expiry.time.ms`,
+    /// and an expiration removes the token at once.
     pub period_ms: i64,
 }
 

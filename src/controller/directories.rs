@@ -38,7 +38,7 @@ impl Controller {
         Decision::of(records, Reply::AssignReplicas(Ok(results)))
     }
 
-    /// Removes replicas from the ISR that were assigned to a failed directory.
+    /// Removes the broker from the ISR of the `lost` partitions, whose replicas it assigned to a failed directory.
     fn leave_offline_directories(
         &mut self,
         image: &Image,

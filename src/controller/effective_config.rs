@@ -26,7 +26,8 @@ impl EffectiveConfig {
         Self { file, id, latest: None }
     }
 
-    /// Returns the configuration with the dynamic configs of `image`, or the static configuration if they conflict.
+    /// Returns the configuration with the dynamic configs of `image` applied, or the static configuration if the result
+    /// is invalid.
     pub(crate) fn node_config(&mut self, image: &Image) -> Arc<NodeConfig> {
         self.effective(image).node.clone()
     }
@@ -68,7 +69,8 @@ impl ElectionDefaults {
         }
     }
 
-    /// Returns `min.insync.replicas`, capped at the replication factor, and `unclean.leader.election.enable`.
+    /// Returns `min.insync.replicas`, capped at the replica count of the topic's first partition, and
+    /// `unclean.leader.election.enable`.
     pub(crate) fn for_topic(&self, image: &Image, topic: &Topic) -> (usize, bool) {
         let set = image.config(&ConfigResource::topic(&topic.name));
         let set = |key: &str| set.and_then(|keys| keys.get(key)).map(|value| value.trim());

@@ -42,8 +42,8 @@ impl Controller {
     }
 }
 
-/// Returns records that clear the ELR of every partition with a leader, for when the feature is disabled or enabled.
-/// While it is disabled, leaders may commit records that the eligible replicas lack.
+/// Returns records that clear the ELR of every partition with a leader. Needed whenever the ELR feature is toggled:
+/// while it is disabled, leaders may commit records that the eligible replicas lack.
 pub(crate) fn clear_where_led(image: &Image) -> Vec<Record> {
     image.topics().flat_map(|topic| outdated(topic, |partition| partition.leader != NodeId::NONE)).collect()
 }

@@ -17,7 +17,7 @@ pub use partitions::*;
 /// An event. It carries all random values that the decision needs, such as topic ids and seeds for replica placement.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// Writes the first records of a new cluster; no effect if the log has records.
+    /// Writes the first records of a new cluster, and aborts any metadata transaction that was left open.
     Bootstrap(Bootstrap),
     /// CreateTopics.
     CreateTopics(CreateTopics),
@@ -59,7 +59,7 @@ pub enum Event {
     RenewDelegationToken(ChangeDelegationToken),
     /// ExpireDelegationToken.
     ExpireDelegationToken(ChangeDelegationToken),
-    /// CreateAcls, with an id for each.
+    /// CreateAcls, with a new id for each ACL.
     CreateAcls(Vec<(Uuid, Acl)>),
     /// DeleteAcls.
     DeleteAcls(Vec<AclFilter>),
@@ -69,8 +69,8 @@ pub enum Event {
     Limited(LimitedClient, Box<Event>),
     /// AllocateProducerIds: a broker needs a block of producer ids (KIP-730).
     AllocateProducerIds(AllocateProducerIds),
-    /// Runs the periodic tasks: expired sessions, preferred and unclean elections. The reply has the delay until the
-    /// next tick. Submit ticks only if brokers send heartbeats; otherwise every broker would be fenced.
+    /// Runs the periodic tasks: expired sessions, preferred and unclean elections. The reply contains the delay until
+    /// the next tick. Submit ticks only if brokers send heartbeats; otherwise every broker would be fenced.
     Tick,
 }
 
@@ -97,7 +97,7 @@ pub struct CreateTopics {
 pub struct NewTopic {
     /// The name.
     pub name: String,
-    /// The id, a random one that the caller chose.
+    /// The topic id, generated randomly by the caller.
     pub id: TopicId,
     /// The number of partitions; -1 to take it from `assignments`, or else from the broker default.
     pub partitions: i32,
@@ -158,7 +158,7 @@ pub struct IncrementalAlterConfigs {
     pub validate_only: bool,
 }
 
-/// A change to one key.
+/// A change to one configuration key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigChange {
     /// The key.
@@ -186,11 +186,11 @@ pub struct AlterConfigs {
 pub struct RegisterController {
     /// The controller.
     pub controller: NodeId,
-    /// The incarnation id, a new one at each start of the process.
+    /// The incarnation id, which changes each time the process starts.
     pub incarnation: Uuid,
     /// The endpoints.
     pub endpoints: Vec<ControllerEndpoint>,
-    /// The feature levels that it supports.
+    /// The feature levels that the node supports.
     pub features: Vec<ControllerFeature>,
 }
 
@@ -201,11 +201,11 @@ pub struct RegisterBroker {
     pub broker: NodeId,
     /// The cluster id that the broker is configured with.
     pub cluster_id: ClusterId,
-    /// The incarnation id, a new one at each start of the process.
+    /// The incarnation id, which changes each time the process starts.
     pub incarnation: Uuid,
     /// The endpoints.
     pub endpoints: Vec<BrokerEndpoint>,
-    /// The feature levels that it supports.
+    /// The feature levels that the node supports.
     pub features: Vec<BrokerFeature>,
     /// The rack.
     pub rack: Option<String>,
@@ -222,7 +222,7 @@ pub struct BrokerHeartbeat {
     pub broker: NodeId,
     /// The broker epoch.
     pub epoch: BrokerEpoch,
-    /// The offset of the last metadata record that it has applied.
+    /// The offset of the last metadata record that the broker has applied.
     pub metadata_offset: Offset,
     /// True if the broker wants to be fenced.
     pub want_fence: bool,
@@ -241,7 +241,7 @@ pub struct UpdateFeatures {
     pub updates: Vec<FeatureUpdate>,
     /// Only validate: write no records.
     pub validate_only: bool,
-    /// The present level of `kraft.version`, which the quorum keeps, not the image.
+    /// The current level of `kraft.version`. It is passed in because the metadata image does not contain it.
     pub kraft_version: i16,
     /// The quorum's voters, all of which must have registered.
     pub voters: Vec<NodeId>,
@@ -285,7 +285,7 @@ pub struct AlterScramCredentials {
 pub struct ScramDeletion {
     /// The user.
     pub user: String,
-    /// The number of the SCRAM mechanism.
+    /// The SCRAM mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
     pub mechanism: i8,
 }
 
@@ -294,7 +294,7 @@ pub struct ScramDeletion {
 pub struct ScramUpsertion {
     /// The user.
     pub user: String,
-    /// The number of the SCRAM mechanism.
+    /// The SCRAM mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
     pub mechanism: i8,
     /// The number of iterations that the password was hashed with.
     pub iterations: i32,

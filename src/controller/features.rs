@@ -100,7 +100,7 @@ impl Controller {
     }
 
     /// Returns why the level cannot be set: a node does not support it, or a voter has not registered, so its supported
-    /// levels are unknown. Offline nodes are checked too.
+    /// levels are unknown. Offline nodes are checked too. `None` means that all nodes support the level.
     fn reason_not_supported(&self, image: &Image, request: &UpdateFeatures, update: &FeatureUpdate) -> Option<String> {
         let check = |what: String, range: Option<(i16, i16)>| match range.unwrap_or_default() {
             (min, max) if (min..=max).contains(&update.level) => None,

@@ -53,12 +53,12 @@ impl Controller {
     }
 }
 
-/// `ReplicationControlManager.validateAlterPartitionData`.
+/// Validates a requested ISR change (`ReplicationControlManager.validateAlterPartitionData`).
 fn check(image: &Image, broker: NodeId, partition: &Partition, wanted: &NewIsr) -> Result<(), ErrorCode> {
     let isr: Vec<_> = wanted.isr.iter().map(|(id, _)| *id).collect();
     let twice = isr.iter().enumerate().any(|(at, id)| isr.iter().skip(at + 1).any(|other| other == id));
     if wanted.leader_epoch > partition.leader_epoch || wanted.partition_epoch > partition.partition_epoch {
-        return Err(ErrorCode::NotController); // The broker has metadata of a newer controller.
+        return Err(ErrorCode::NotController); // The broker has seen metadata from a newer controller.
     }
     if wanted.leader_epoch < partition.leader_epoch {
         return Err(ErrorCode::FencedLeaderEpoch);

@@ -69,7 +69,7 @@ pub struct ControllerConfig {
     pub cluster_id: ClusterId,
     /// The configuration of the controller's own node.
     pub node: Arc<NodeConfig>,
-    /// The controller's own node.
+    /// The controller's node id.
     pub node_id: NodeId,
 }
 

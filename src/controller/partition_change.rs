@@ -43,20 +43,20 @@ pub(crate) enum Election {
     /// Keeps the leader if possible, else elects the first live replica of the ISR, or of the eligible leader replicas
     /// if the ISR is empty.
     Online,
-    /// As [`Election::Online`], but prefers the first replica to the present leader.
+    /// As [`Election::Online`], but prefers the first replica to the current leader.
     Preferred,
     /// As [`Election::Online`], and elects any live replica as the last resort.
     Unclean,
 }
 
 impl Election {
-    /// Returns the kind for automatic elections, by the topic's `unclean.leader.election.enable`.
+    /// Returns the kind of automatic election to use, given the topic's `unclean.leader.election.enable`.
     pub(crate) fn allowing(unclean: bool) -> Self {
         if unclean { Self::Unclean } else { Self::Online }
     }
 }
 
-/// The new state of a partition. Fields that are not set keep their present values.
+/// The new state of a partition. Fields that are not set keep their current values.
 pub(crate) struct PartitionChange<'a> {
     pub(crate) image: &'a Image,
     pub(crate) partition: &'a Partition,
@@ -204,7 +204,7 @@ impl<'a> PartitionChange<'a> {
         alive && (is_replica_online(self.image, self.partition, broker) || self.moved.is_some_and(is_moved))
     }
 
-    /// Brokers before 3.6 need a new epoch when the ISR shrinks (KAFKA-15021).
+    /// Bumps the leader epoch when the ISR shrinks, if the metadata version is older than 3.6 (KAFKA-15021).
     fn bump_epoch_on_shrink(&self, record: &mut PartitionChangeRecord) {
         let keeps = self.image.metadata_version().is_none_or(MetadataVersion::keeps_epoch_on_isr_shrink);
         if let (false, SAME_LEADER, Some(isr)) = (keeps, record.leader, &record.isr)
@@ -243,7 +243,7 @@ impl<'a> PartitionChange<'a> {
     }
 }
 
-/// Records the last known leader while the partition has none, so that it may be elected again.
+/// Records the last known leader while the partition is leaderless, so that it can be re-elected as a last resort.
 ///
 /// Kafka overwrites the last known leader with -1 when a leaderless partition loses a replica. Ottla keeps it.
 fn update_last_known_leader(record: &mut PartitionChangeRecord, old: &Partition) {
@@ -259,7 +259,8 @@ pub(crate) fn is_replica_online(image: &Image, partition: &Partition, id: NodeId
     partition.directory(id).is_some_and(|directory| has_online_dir(image, id, directory))
 }
 
-/// Returns whether a broker can have replicas in a directory (`BrokerRegistration.hasOnlineDir`).
+/// Returns whether a log directory is online on a broker (`BrokerRegistration.hasOnlineDir`). The placeholders for
+/// unassigned and migrating directories count as online.
 pub(crate) fn has_online_dir(image: &Image, id: NodeId, directory: DirectoryId) -> bool {
     let Some(broker) = image.brokers.get(&id) else { return false };
     match directory {

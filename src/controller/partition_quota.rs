@@ -17,7 +17,7 @@ pub(crate) struct PartitionQuota {
     current: Option<Current>,
 }
 
-/// The event that is being decided.
+/// The client, time and resulting throttle time of the event being processed.
 struct Current {
     client: LimitedClient,
     now: Timestamp,
@@ -31,7 +31,8 @@ impl PartitionQuota {
         Self { quotas: PartitionChangeQuotas::new(window), current: None }
     }
 
-    /// Counts partitions that the present event creates or deletes (`ControllerRequestContext.applyPartitionChangeQuota`).
+    /// Charges the partitions that the current event creates or deletes to the client's quota
+    /// (`ControllerRequestContext.applyPartitionChangeQuota`).
     ///
     /// # Errors
     /// THROTTLING_QUOTA_EXCEEDED: the quota of the client is used up.

@@ -32,7 +32,7 @@ impl Draft {
 }
 
 impl Controller {
-    /// Runs the tasks that are due. The reply has the delay until the next tick.
+    /// Runs the tasks that are due. The reply contains the delay until the next tick.
     pub(crate) fn tick(&mut self, image: &Image, at: EventContext) -> Decision {
         let now = self.sessions.advance(image, at.now);
         let mut draft = Draft { image: image.clone(), records: vec![], replayed: 0 };

@@ -172,7 +172,7 @@ impl RackList {
         while brokers.len() < replicas && fruitless <= count {
             fruitless += 1;
             if first == Some(at) {
-                first = None; // The leader's rack has had its turn.
+                first = None; // Skip the leader's rack once: it already holds a replica.
             } else if let Some(rack) = self.racks.get_mut(at)
                 && let Some(broker) = rack.unfenced.next(round).or_else(|| rack.fenced.next(round))
             {

@@ -66,7 +66,7 @@ impl Controller {
         let replicas = remaining(&partition.replicas);
         let mut isr = remaining(&partition.isr);
         if isr.is_empty() {
-            // Only replicas that are being added are in sync. To cancel would lose the records that only they have.
+            // Only replicas that are being added are in sync. Cancelling would lose the records that only they have.
             let Some(first) = replicas.first() else {
                 return Err(invalid("Invalid replica assignment: addingReplicas contains all replicas."));
             };
@@ -89,7 +89,7 @@ impl Controller {
         Ok(change.record(topic.id, index))
     }
 
-    /// Starts a reassignment. If it adds no replica, for example if it only reorders them, it usually completes at
+    /// Starts a reassignment. A reassignment that adds no replicas, such as a reordering, usually completes at
     /// once.
     fn start(
         &mut self,
@@ -110,8 +110,8 @@ impl Controller {
         let removing = difference(&partition.replicas, target);
         let adding = difference(target, &partition.replicas);
         change.replicas = target.iter().chain(&removing).copied().collect();
-        // Always overwrite the list. Kafka keeps the old list if the new one is empty, and then removes replicas that
-        // are in the new target.
+        // Always overwrite the removing replicas. Kafka keeps the old list if the new one is empty, and then removes
+        // replicas that are in the new target.
         change.removing = removing;
         // If the new target adds nothing, keep the earlier reassignment's adding replicas, so that cancelling still
         // works.

@@ -58,8 +58,8 @@ impl Controller {
         };
         self.sessions.register(id, epoch, at.next.plus(records.len() as i64));
         records.push(record.into());
-        // Not atomic, as partition changes may need several batches. The registration is last: if only part is written,
-        // the broker registers again.
+        // Not atomic, as partition changes may need several batches. The registration is last: if only some batches are
+        // committed, the broker registers again.
         Decision::of(records, Reply::RegisterBroker(Ok(epoch)))
     }
 

@@ -10,7 +10,7 @@ use crate::ApiError;
 /// The reply to the event of the same name. An outer `Err` rejects the request as a whole.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
-    /// The log has its first records.
+    /// The metadata log is bootstrapped.
     Bootstrap(Result<(), ApiError>),
     /// The result of each topic.
     CreateTopics(Result<Vec<CreateTopicResult>, ApiError>),
@@ -156,7 +156,7 @@ pub struct CreatedConfig {
 /// The result of deleting a topic, with the name and id that the response carries.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteTopicResult {
-    /// The name, if the request has it or the client may see it.
+    /// The name, if the request contained it or the client may see it.
     pub name: Option<String>,
     /// The id; zero if unknown.
     pub id: TopicId,

@@ -10,7 +10,7 @@ use security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramCredential, ScramMech
 
 use crate::{AlterScramCredentials, ApiError, Decision, Reply, ScramDeletion, ScramUpsertion};
 
-/// Changes at most one credential of each user: a second change of the same user rejects both.
+/// Changes at most one credential of each user: if a request names a user twice, both changes are rejected.
 pub(crate) fn alter_credentials(image: &Image, request: AlterScramCredentials) -> Decision {
     let is_supported = image.metadata_version().is_some_and(MetadataVersion::has_scram);
     let mut changes: BTreeMap<String, Result<Record, ApiError>> = BTreeMap::new();

@@ -1,6 +1,7 @@
-//! Broker sessions, kept by heartbeats in the active controller's memory (`BrokerHeartbeatManager`).
+//! Broker sessions, held in the active controller's memory and renewed by heartbeats (`BrokerHeartbeatManager`).
 //!
-//! The metadata log does not contain sessions. A new active controller starts a full session for every unfenced broker.
+//! The metadata log does not contain sessions. A new active controller gives every unfenced broker a full session
+//! timeout.
 
 use std::collections::BTreeMap;
 
@@ -37,13 +38,14 @@ pub(crate) struct BrokerSession {
     last_contact: Option<Elapsed>,
     /// True if the broker has sent a heartbeat to this active controller.
     has_sent_heartbeat: bool,
-    /// The last metadata record that it has applied.
+    /// The offset of the last metadata record that the broker has applied.
     pub(crate) metadata_offset: Offset,
-    /// The offset of its registration; `None` if an earlier active controller wrote it.
+    /// The offset of the broker's registration record; `None` if an earlier active controller wrote it.
     pub(crate) registration_offset: Option<Offset>,
-    /// The end of the metadata log when its controlled shutdown started; `None` if it is not shutting down.
+    /// The offset of the last record written at the start of the broker's controlled shutdown; `None` if it is not
+    /// shutting down.
     pub(crate) controlled_shutdown_offset: Option<Offset>,
-    /// True if the controller has permitted its shutdown, so that its process has ended or is about to end.
+    /// True if the controller has allowed the broker to shut down: its process has ended or is about to.
     pub(crate) may_shut_down: bool,
     pub(crate) suspicion: Suspicion,
 }
@@ -73,13 +75,13 @@ impl BrokerSessions {
         self.brokers.clear();
     }
 
-    /// Returns the interval for checks of expired sessions.
+    /// Returns the interval between checks for expired sessions.
     pub(crate) fn check_interval_ms(&self) -> i64 {
         (self.timeout_ms / 8).max(1)
     }
 
     /// Advances the clock, drops sessions of earlier incarnations, and starts sessions for unfenced brokers that have
-    /// none.
+    /// none. Returns the new time.
     ///
     /// One call advances the clock by at most two check intervals, however far the wall clock jumped. Otherwise a clock
     /// adjustment or a paused controller would expire the sessions of healthy brokers.
@@ -128,8 +130,8 @@ impl BrokerSessions {
         last_contact.is_some_and(|last_contact| last_contact + self.timeout_ms >= self.elapsed)
     }
 
-    /// Returns whether the broker's process has ended, as far as is known, before its session expires: it shut down
-    /// cleanly, there is evidence from its connections, or it misses heartbeats.
+    /// Returns whether the broker's process is presumed to have ended, even if its session has not expired: it shut
+    /// down cleanly, connection attempts show that it is gone, or it has missed heartbeats.
     pub(crate) fn has_ended(&self, broker: NodeId, heartbeat_ms: i32) -> bool {
         let Some(session) = self.brokers.get(&broker) else { return true };
         let max_silence_ms =

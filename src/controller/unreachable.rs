@@ -63,15 +63,15 @@ pub(crate) struct Suspicion {
     connection_refused: Option<Elapsed>,
     /// The time at which a new process last appeared to be listening on the broker's address.
     replaced: Option<Elapsed>,
-    /// The time at which it was fenced because of the evidence.
+    /// The time at which the broker was fenced because of the evidence.
     fenced: Option<Elapsed>,
     /// True if a heartbeat has disproved earlier evidence.
     was_wrong: bool,
 }
 
 impl Suspicion {
-    /// Clears the evidence because of a heartbeat. Returns false if the broker may have sent the heartbeat before its
-    /// process ended.
+    /// Clears the evidence when a heartbeat arrives. Returns false, and keeps the evidence, if the broker may have sent
+    /// the heartbeat before its process ended.
     pub(crate) fn on_heartbeat(&mut self, now: Elapsed) -> bool {
         match self.fenced.or(self.replaced) {
             Some(since) if now - since < LATE_HEARTBEAT_MS => return false,

@@ -51,7 +51,7 @@ pub struct ControllerNode {
 }
 
 impl ControllerNode {
-    /// Makes the controller of a voter, or of an observer if `quorum` is `None`.
+    /// Creates the controller of a voter, or of an observer if `quorum` is `None`.
     pub fn new(
         quorum: Option<Arc<Quorum>>,
         (images, status): (watch::Receiver<AppliedImage>, watch::Receiver<Status>),

@@ -1,4 +1,4 @@
-//! Registers this controller's endpoints and features with the active controller, once for each start
+//! Registers this controller's endpoints and features with the active controller, once per startup
 //! (`ControllerRegistrationManager`, KIP-919).
 
 use std::sync::Arc;
@@ -34,7 +34,7 @@ impl ControllerRegistration {
         self.task.abort();
     }
 
-    /// Cancels the task and waits for its end.
+    /// Cancels the task and waits for it to exit.
     pub async fn stop(self) {
         self.abort();
         // The error says only that the task was cancelled.

@@ -110,7 +110,7 @@ enum ForwardResult {
 }
 
 impl Controllers {
-    /// Makes the channel. `local` is this node's own controller, `status` tracks the active controller, and `images`
+    /// Creates the channel. `local` is this node's own controller, `status` tracks the active controller, and `images`
     /// the metadata applied on this node.
     pub fn new(
         node_id: NodeId,
@@ -158,7 +158,8 @@ impl Controllers {
         self.published.send_if_modified(|before| std::mem::replace(before, end) != end);
     }
 
-    /// Waits until a condition holds, which is checked each time this broker has published metadata; at most 15 s.
+    /// Waits up to 15 s for `condition` to hold. It is called with the published end offset, at once and each time this
+    /// broker publishes metadata.
     pub async fn until_published(&self, mut condition: impl FnMut(Offset) -> bool) {
         let mut published = self.published.subscribe();
         let _ = host::task::timeout(PUBLISH_TIMEOUT, published.wait_for(|end| condition(*end))).await;
@@ -171,7 +172,7 @@ impl Controllers {
         self.until_published(|end| end >= decided).await;
     }
 
-    /// Backs off before a retry: waits 50 ms, or until the active controller changes.
+    /// Backs off before a retry: waits 50 ms, or until the quorum's status changes.
     pub async fn pause(&self) {
         let mut status = self.status.clone();
         status.borrow_and_update();
@@ -213,7 +214,7 @@ impl Controllers {
         }
     }
 
-    /// As [`Controllers::forward`], with the response decoded; `None` if there is none.
+    /// As [`Controllers::forward`], with the response decoded; `None` if there is no response or it cannot be decoded.
     pub async fn forward_typed<R: ClientRequest + Clone>(&self, context: &Context, request: R) -> Option<R::Response>
     where
         ControllerNode: Handle<R>,
@@ -268,7 +269,7 @@ impl Controllers {
     }
 
     /// Sends a request in an Envelope, and waits until this broker has published the change that the response reports.
-    /// Returns `None` if another controller is active.
+    /// Returns the inner response, or `None` if the receiver is not the active controller.
     async fn send_envelope<R: Request>(
         &self,
         context: &Context,
@@ -283,7 +284,7 @@ impl Controllers {
             Some(ErrorCode::NotController) => return Ok(None),
             error => {
                 let error = error.map_or("an unknown error", ErrorCode::name);
-                return Err(io::Error::other(format!("the controller rejects a forwarded request: {error}")));
+                return Err(io::Error::other(format!("the controller rejected a forwarded request: {error}")));
             }
         }
         let applied = response.unknown_tagged_fields.get(&APPLIED).and_then(|bytes| bytes.first_chunk());

@@ -35,7 +35,7 @@ impl BrokerLivenessMonitor {
         Self { stop, task }
     }
 
-    /// Stops the tasks. On return no event is sent to the controller any more.
+    /// Stops the tasks. Once this returns, no more events are sent to the controller.
     pub async fn stop(self) {
         let _ = self.stop.send(());
         if let Err(error) = self.task.await {

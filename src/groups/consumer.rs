@@ -2,7 +2,7 @@
 //!
 //! Members send their subscription and the partitions they own with ConsumerGroupHeartbeat. A changed subscription or
 //! topic bumps the group epoch. For a new group epoch a target assignment is computed. Each member then reconciles
-//! towards its target in steps: it revokes partitions before others are assigned them.
+//! towards its target in steps: it revokes partitions before they are assigned to other members.
 //!
 //! A heartbeat runs through these steps: `session` opens a `Draft` of the group, `heartbeat` updates the member,
 //! `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` takes the member's next

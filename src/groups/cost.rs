@@ -2,7 +2,7 @@
 
 use crate::{CommitTopic, Event, Group, Groups, Request, State};
 
-/// Maximum number of members, offsets or groups in a decision that may run on a thread that serves sockets.
+/// Maximum number of members, offsets or groups in a decision that may run on a network thread.
 const MANY: usize = 100;
 
 impl Groups {

@@ -52,7 +52,7 @@ pub struct ClusterView {
     /// The metadata offset at the view's creation, and the number of topic changes since. The offset distinguishes a
     /// rebuilt view, whose count restarts at 0.
     changes: (i64, u64),
-    /// The version that the view started with, and the number of topics created since.
+    /// The metadata offset at the view's creation, and the number of topics created since.
     creations: (i64, u64),
     /// `group.consumer.assignment.interval.ms`, a dynamic configuration; `None` until it is known.
     pub consumer_assignment_interval_ms: Option<i32>,
@@ -123,17 +123,17 @@ impl ClusterView {
         self.deleted.iter().copied()
     }
 
-    /// Returns a value that differs whenever any topic has changed.
+    /// Returns a value that changes whenever any topic changes.
     pub(crate) fn changes(&self) -> (i64, u64) {
         self.changes
     }
 
-    /// Returns a value that differs whenever topics were created.
+    /// Returns a value that changes whenever a topic is created.
     pub(crate) fn creations(&self) -> (i64, u64) {
         self.creations
     }
 
-    /// The topic of this name.
+    /// The topic with this name.
     pub fn topic(&self, name: &str) -> Option<&Topic> {
         self.topics.get(name)
     }

@@ -12,11 +12,11 @@ use crate::{Decision, GroupId};
 
 /// The maximum number of events of a group.
 const MAX_EVENTS: usize = 50;
-/// The maximum length of a text from a client, in bytes.
+/// The maximum length of a client-supplied string, in bytes.
 const MAX_TEXT: usize = 400;
 /// The maximum size of all events of a coordinator, in bytes.
 const MAX_BYTES: usize = 1 << 20;
-/// The approximate size of an event without its texts, in bytes.
+/// The approximate size of an event without its strings, in bytes.
 const EVENT_BYTES: usize = 250;
 /// The maximum number of topics listed in an event.
 const MAX_TOPICS: usize = 5;
@@ -39,13 +39,13 @@ pub(crate) const NO_MEMBER: [&str; 3] = [""; 3];
 /// The events of all groups of a coordinator.
 #[derive(Debug)]
 pub(crate) struct Histories {
-    /// The events by their number, oldest first.
+    /// The events by sequence number, oldest first.
     events: BTreeMap<u64, (GroupId, GroupEvent)>,
-    /// The numbers of each group's events, oldest first.
+    /// The sequence numbers of each group's events, oldest first.
     groups: BTreeMap<GroupId, VecDeque<u64>>,
-    /// The number of the next event.
+    /// The sequence number of the next event.
     next: u64,
-    /// The number of the first event of the last decision.
+    /// The sequence number of the first event of the last decision.
     decision: u64,
     /// The size of all events in bytes.
     bytes: usize,
@@ -98,7 +98,7 @@ impl Histories {
         is_complete.then_some(&self.start).into_iter().chain(events.map(|(_, event)| event)).cloned().collect()
     }
 
-    /// Removes the first or last event of a group.
+    /// Removes and returns the event with this sequence number.
     fn remove(&mut self, number: u64) -> Option<GroupEvent> {
         let (group, event) = self.events.remove(&number)?;
         self.bytes -= size(&group, &event);

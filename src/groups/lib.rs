@@ -16,7 +16,7 @@
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
 //!
 //! Architecture invariant: an event changes each group at most once, because its records change the [`State`] only
-//! after the event. Anything that is needed earlier is soft state.
+//! after the event. A change that must be visible within the same event belongs in soft state.
 
 mod classic;
 pub mod consumer;
@@ -74,7 +74,7 @@ pub struct Groups {
     classic_groups: BTreeMap<GroupId, Box<classic::ClassicGroup>>,
     consumer: consumer::SoftState,
     history: Histories,
-    /// The timer that the last event handled.
+    /// The timer that the last event handled, kept so that it can be re-armed if the append is rejected.
     fired_timer: Option<(GroupId, Timer)>,
 }
 
@@ -109,7 +109,7 @@ pub enum Effect {
         /// The response.
         body: Response,
     },
-    /// Match regular expressions with the cluster's topics, on a thread that may block.
+    /// Match regular expressions against the cluster's topics, on a thread that may block.
     RefreshRegexes(RegexRefresh),
 }
 
@@ -204,8 +204,8 @@ impl Machine for Groups {
     }
 }
 
-/// Returns the scope of an event: the members of one group, or its offsets. Only fetches of stable offsets depend on
-/// other commits.
+/// Returns the scope of an event: the members of one group, or its offsets. The two are separate, so that heartbeats
+/// and joins do not wait for offset commits to replicate.
 fn scope(event: &Event) -> Scope {
     let request = match event {
         Event::Request { request, .. } => request,

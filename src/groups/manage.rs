@@ -41,7 +41,7 @@ impl Groups {
         }
     }
 
-    /// Unknown states and types match no group.
+    /// Handles ListGroups. Unknown states and types in the filters match no group.
     pub(crate) fn list(&self, state: &State, request: &ListGroups) -> Vec<ListedGroup> {
         let states: BTreeSet<String> = request.states.iter().map(|it| it.to_lowercase().trim().to_owned()).collect();
         let types: BTreeSet<String> = request.types.iter().map(|it| it.to_lowercase()).collect();
@@ -80,7 +80,7 @@ impl Groups {
         }
     }
 
-    /// Deletes a group, without its offsets.
+    /// Deletes a group, but not its offsets.
     pub(crate) fn delete_group(&mut self, id: &GroupId, group: &Group, out: &mut Decision) {
         match group {
             Group::Classic(_) => {

@@ -38,7 +38,7 @@ pub enum RecordError {
 /// The kind of batch that a record must be written in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchKind {
-    /// Any batch.
+    /// A non-transactional batch.
     Plain,
     /// A batch of a producer's transaction.
     Transactional(ProducerIdAndEpoch),
@@ -157,7 +157,7 @@ records! {
     GroupMetadata(GroupMetadataKey, GroupMetadataValue);
     /// A consumer group.
     ConsumerGroupMetadata(ConsumerGroupMetadataKey, ConsumerGroupMetadataValue);
-    /// The topics of a consumer group, before 4.1.
+    /// The topics of a consumer group, before Kafka 4.1.
     ConsumerGroupPartitionMetadata(ConsumerGroupPartitionMetadataKey, ConsumerGroupPartitionMetadataValue);
     /// A member of a consumer group.
     ConsumerGroupMemberMetadata(ConsumerGroupMemberMetadataKey, ConsumerGroupMemberMetadataValue);

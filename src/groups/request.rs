@@ -1,5 +1,5 @@
 //! Requests to a coordinator, independent of API versions. Each concerns one group: the caller splits a request for
-//! several groups and joins the responses.
+//! several groups and merges the responses.
 //!
 //! Strings and bytes are kept as long as the member exists, so they should not be slices of larger buffers.
 
@@ -90,7 +90,7 @@ pub struct VisibleTopics(Option<Arc<IsVisible>>);
 type IsVisible = dyn Fn(&str) -> bool + Send + Sync;
 
 impl VisibleTopics {
-    /// Makes the set of the topics for which `is_visible` returns true.
+    /// Creates the set of topics for which `is_visible` returns true.
     pub fn new(is_visible: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(is_visible)))
     }
@@ -157,7 +157,7 @@ pub struct Protocol {
     pub metadata: Bytes,
 }
 
-/// SyncGroup: a member fetches its assignment; the group leader sends those of all members.
+/// SyncGroup: a member fetches its assignment; the group leader also sends the assignments of all members.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SyncGroup {
     /// The group.
@@ -262,7 +262,7 @@ pub struct TxnOffsetCommit {
     pub generation: i32,
     /// The offsets.
     pub topics: Vec<CommitTopic>,
-    /// The check for the append: the result of the transaction's verification.
+    /// The check that the log applies at the append, as determined by the transaction's verification (KIP-890).
     pub check: TransactionCheck,
 }
 
@@ -299,7 +299,7 @@ pub struct EndTransaction {
     pub commit: bool,
     /// The epoch of the transaction coordinator.
     pub coordinator_epoch: i32,
-    /// The check for the append, which depends on the transaction version.
+    /// The check that the log applies when it appends the marker. It depends on the transaction version.
     pub check: TransactionCheck,
 }
 

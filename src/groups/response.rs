@@ -43,7 +43,7 @@ pub enum Response {
 /// The generation of a classic group that a member has joined (`JoinGroupResponse`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct JoinGroupResult {
-    /// The error code. If it is set, all other fields except the member id have their defaults.
+    /// The error code. If it is set, only the member id is meaningful.
     pub error: ErrorCode,
     /// The member id.
     pub member: String,
@@ -133,7 +133,7 @@ pub struct DescribedGroup {
     pub error: ErrorCode,
     /// The error message, if the client supports one.
     pub message: Option<String>,
-    /// The state: `Stable`, `Empty`, or `Dead` for a group that does not exist.
+    /// The name of the state, such as `Stable` or `Empty`; `Dead` for a group that does not exist.
     pub state: String,
     /// The protocol type.
     pub protocol_type: String,

@@ -22,7 +22,8 @@ pub struct Settings {
     pub consumer: ConsumerSettings,
 }
 
-/// The configuration of consumer groups (KIP-848), which groups can override.
+/// The configuration of consumer groups (KIP-848). A group can override the session timeout and the heartbeat and
+/// assignment intervals.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerSettings {
     /// `group.consumer.session.timeout.ms`.
@@ -33,7 +34,7 @@ pub struct ConsumerSettings {
     pub assignment_interval_ms: i32,
     /// `group.consumer.max.size`: the maximum number of members.
     pub max_size: i32,
-    /// `group.consumer.assignors`, by name. The first one serves members that prefer none.
+    /// `group.consumer.assignors`, by name. The first is the default, used when no member names an assignor.
     pub assignors: Vec<String>,
     /// `group.consumer.migration.policy`.
     pub migration: MigrationPolicy,

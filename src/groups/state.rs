@@ -27,7 +27,7 @@ pub enum Group {
 }
 
 impl State {
-    /// The group of this id.
+    /// The group with this id.
     pub fn group(&self, id: &str) -> Option<&Group> {
         self.groups.get(id)
     }

@@ -1,4 +1,5 @@
-//! Records against Kafka's own schemas and bytes, and transcripts of requests, records and responses.
+//! Tests of the record formats against Kafka's own schemas and bytes, and transcripts of requests, records and
+//! responses.
 
 mod expire;
 mod golden;

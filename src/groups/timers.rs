@@ -11,15 +11,15 @@ use crate::{GroupId, MemberId};
 pub enum Timer {
     /// The rebalance timeout for the join phase of a classic group.
     Join,
-    /// The time for members of a classic group to send SyncGroup.
+    /// The deadline for members of a classic group to send SyncGroup.
     Sync,
     /// The session timeout of a member.
     Session(MemberId),
-    /// The time for a member of a consumer group to revoke partitions.
+    /// The deadline for a member of a consumer group to revoke partitions.
     Revocation(MemberId),
-    /// The time for a classic member of a consumer group to rejoin.
+    /// The deadline for a classic member of a consumer group to rejoin.
     Rejoin(MemberId),
-    /// The time for a classic member of a consumer group to send SyncGroup.
+    /// The deadline for a classic member of a consumer group to send SyncGroup.
     Resync(MemberId),
 }
 

@@ -1,4 +1,4 @@
-//! Files and directories. Errors name their path.
+//! Files and directories. Most errors include the path.
 
 mod dir;
 mod file;

@@ -7,7 +7,7 @@ use model::Uuid;
 
 use crate::system;
 
-/// Returns `N` random bytes, fit for secrets.
+/// Returns `N` random bytes, suitable for secrets.
 ///
 /// Falls back to the clock and a memory address only if the system's random source fails, which does not happen on
 /// Linux after boot.

@@ -19,7 +19,7 @@ use pin_project_lite::pin_project;
 use crate::clock::Clocks;
 use crate::random::Source;
 
-/// The simulated clocks and random numbers of one node. Clones are the same system.
+/// The simulated clocks and random numbers of one node. Clones share them.
 #[derive(Clone, Debug)]
 pub struct System(Arc<Parts>);
 
@@ -64,12 +64,12 @@ pub(crate) fn current<T>(mut read: impl FnMut(&Parts) -> T) -> T {
     simulated.ok().flatten().unwrap_or_else(|| read(&OPERATING_SYSTEM))
 }
 
-/// Lets a future run on the caller's system, wherever it is polled.
+/// Makes a future run on the caller's system, wherever it is polled.
 pub(crate) fn inherit<F: Future>(future: F) -> OnSystem<F> {
     OnSystem { system: caller(), future: Some(future) }
 }
 
-/// Lets a function run on the caller's system, on whichever thread it is called.
+/// Makes a function run on the caller's system, on whichever thread it is called.
 pub(crate) fn inherit_call<T>(call: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let mut system = caller();
     move || {

@@ -25,12 +25,12 @@ pub use worker::{StopSignal, Worker};
 use crate::clock::{Instant, monotonic};
 use crate::system;
 
-/// Returns the runtime of a program: one thread per processor for tasks, and a pool for calls that block.
+/// Builds the program's runtime: one thread per processor for tasks, and a pool for calls that block.
 pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("ottla").build()
 }
 
-/// Returns the time for which the threads of the current runtime have been busy with tasks, by thread.
+/// Returns the total busy time of each worker thread of the current runtime.
 pub fn busy_time() -> Vec<Duration> {
     let metrics = tokio::runtime::Handle::current().metrics();
     (0..metrics.num_workers()).map(|worker| metrics.worker_total_busy_duration(worker)).collect()
@@ -46,7 +46,7 @@ where
     tokio::spawn(system::inherit(future))
 }
 
-/// Runs a call that may block on the disk on the runtime's blocking pool, and awaits its result. An error means that
+/// Runs a blocking call, such as disk I/O, on the runtime's blocking pool, and awaits its result. An error means that
 /// the call panicked or the runtime is shutting down.
 #[allow(clippy::disallowed_methods, reason = "the call inherits its system")]
 pub async fn blocking<T, F>(call: F) -> Result<T, JoinError>

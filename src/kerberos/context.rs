@@ -1,4 +1,4 @@
-//! Security contexts of the C library.
+//! GSSAPI security contexts, implemented by MIT's C library.
 
 use libgssapi::context::{ClientCtx, CtxFlags, SecurityContext, ServerCtx};
 use libgssapi::error::Error;
@@ -54,7 +54,7 @@ impl Context {
         Ok(wrapped.to_vec())
     }
 
-    /// Returns a message that the other side has wrapped.
+    /// Verifies and unwraps a message from the peer.
     pub(crate) fn unwrap(&mut self, message: &[u8]) -> Result<Vec<u8>, KerberosError> {
         let message = match self {
             Self::Server(context) => context.unwrap(message)?,
@@ -73,7 +73,7 @@ impl Context {
     }
 }
 
-/// Returns the realm in `krb5.conf`; empty if there is none.
+/// Returns the default realm from `krb5.conf`; empty if there is none.
 pub fn default_realm() -> String {
     let name = || {
         let name = Name::new(b"x", Some(GSS_NT_KRB5_PRINCIPAL))?.canonicalize(Some(GSS_MECH_KRB5))?;

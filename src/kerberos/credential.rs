@@ -1,5 +1,5 @@
-//! Credentials from the keytab in the configuration. `libgssapi` has no safe call for a keytab other than that of
-//! `krb5.conf`, so this module calls the C library itself.
+//! Credentials from the keytab in the configuration. `libgssapi` has no safe call for a keytab other than the default
+//! one, so this module calls the C library itself.
 
 use std::ffi::{CStr, CString};
 use std::ptr;
@@ -16,12 +16,12 @@ const PRINCIPAL_NAME: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
 /// The object id of Kerberos 5 (`gss_mech_krb5`).
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
 
-/// Returns the key that verifies the tickets of clients.
+/// Returns the acceptor credential, which verifies the tickets of clients.
 pub(crate) fn to_accept(login: &KerberosLogin) -> Result<Cred, KerberosError> {
     acquire(login, c::GSS_C_ACCEPT, c"keytab", None)
 }
 
-/// Returns the tickets of this node. They are kept in memory, and replaced before they expire.
+/// Returns the initiator credential: this node's tickets. They are cached in memory, and refreshed before they expire.
 pub(crate) fn to_initiate(login: &KerberosLogin) -> Result<Cred, KerberosError> {
     let keytab = login.keytab.as_deref().unwrap_or_default();
     let cache = format!("MEMORY:{}:{keytab}", login.principal);
@@ -60,8 +60,8 @@ fn acquire_from(principal: &str, usage: u32, store: &[(&CStr, CString)]) -> Resu
         c::GSS_S_COMPLETE => Ok(()),
         major => Err(Error { major: MajorFlags::from_bits_retain(major), minor }),
     };
-    // SAFETY: all pointers are null or lead to values that live until the end of this function, and the library only reads
-    // those that were `const`. The name is released once; the credential belongs to the returned value alone.
+    // SAFETY: all pointers are null or point to values that live until the end of this function, and the library only
+    // reads those that were `const`. The name is released once; the credential belongs to the returned value alone.
     unsafe {
         let major = c::gss_import_name(&raw mut minor, &raw mut principal, &raw mut name_type, &raw mut name);
         complete(major, minor)?;

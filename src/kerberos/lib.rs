@@ -24,7 +24,7 @@ pub use sasl::{Evaluation, SaslClient, SaslServer};
 /// True if this program was built with the feature `gssapi`.
 pub const IS_SUPPORTED: bool = cfg!(feature = "gssapi");
 
-/// Checks that the keytab has the key of this node.
+/// Checks that the keytab contains a key for this node's principal.
 ///
 /// # Errors
 /// The key is missing, or the keytab cannot be read.

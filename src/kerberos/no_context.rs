@@ -1,10 +1,10 @@
-//! Takes the place of the C library in programs without the feature `gssapi`.
+//! A stub that replaces the C library in builds without the `gssapi` feature.
 
 use security::KerberosLogin;
 
 use crate::KerberosError;
 
-/// No context can be established.
+/// An uninhabited type: no security context can be established in this build.
 pub(crate) enum Context {}
 
 impl Context {
@@ -37,7 +37,7 @@ impl Context {
     }
 }
 
-/// Returns the realm in `krb5.conf`; empty if there is none.
+/// Returns an empty realm: this build does not read `krb5.conf`.
 pub fn default_realm() -> String {
     String::new()
 }

@@ -22,12 +22,12 @@ enum ServerStep {
     Start,
     /// Waits for the next context token, or for the client's empty response to the server's final token.
     Context(Context),
-    /// Waits for the chosen layer.
+    /// Waits for the client's choice of security layer.
     Layer(Context),
     End,
 }
 
-/// The result of a client's token.
+/// The result of evaluating a client's token.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Evaluation {
     /// The client must respond to this token.
@@ -36,7 +36,7 @@ pub enum Evaluation {
     Complete {
         /// Its name, such as `alice@EXAMPLE.COM`.
         principal: String,
-        /// The realm of this node, which the rules for short names need.
+        /// The default realm, needed to apply `sasl.kerberos.principal.to.local.rules`.
         default_realm: String,
     },
 }
@@ -50,7 +50,7 @@ impl SaslServer {
     /// Evaluates the next token of the client.
     ///
     /// # Errors
-    /// The client is not authenticated. The exchange has ended.
+    /// Authentication failed, which ends the exchange.
     pub async fn evaluate(&mut self, token: &[u8]) -> Result<Evaluation, KerberosError> {
         let step = std::mem::replace(&mut self.step, ServerStep::End);
         let (login, token) = (self.login.clone(), token.to_vec());
@@ -91,7 +91,7 @@ pub struct SaslClient(ClientStep);
 
 enum ClientStep {
     Context(Context),
-    /// The layer is chosen.
+    /// The security layer has been chosen; there is nothing more to send.
     End,
 }
 
@@ -99,7 +99,7 @@ impl SaslClient {
     /// Starts an authentication to the node with this host name, and returns the first token.
     ///
     /// # Errors
-    /// The keytab does not have the principal, or the KDC gives no ticket.
+    /// The keytab does not contain the principal, or the KDC does not issue a ticket.
     pub async fn new(login: &KerberosLogin, host: &str) -> Result<(Self, Vec<u8>), KerberosError> {
         let (login, host) = (login.clone(), host.to_owned());
         let started = blocking(move || {
@@ -110,7 +110,7 @@ impl SaslClient {
         started.await.map_err(|error| KerberosError(error.to_string()))?
     }
 
-    /// Returns the response to a token of the server, or `None` if the authentication is complete.
+    /// Returns the response to a token from the server, or `None` if the authentication is complete.
     ///
     /// # Errors
     /// The server's token is invalid.

@@ -1,7 +1,8 @@
 //! Replicated state machines: the common shape of every coordinator and of the controller.
 //!
 //! A [`Machine`] handles events: it returns records and effects, and its state changes only by replaying records.
-//! A [`Shard`] drives one machine on the leader of its log; see there how to use it. [`transcript`] is the test kit.
+//! A [`Shard`] drives one machine on the leader of its log; its module describes the call order. [`transcript`] is the
+//! test kit.
 //!
 //! Architecture invariant: nothing in this crate, nor in a crate that implements [`Machine`], reads a clock, draws a
 //! random number, spawns a task or touches a socket.
@@ -66,8 +67,8 @@ pub trait Machine {
     fn replay(state: &mut Self::State, record: &Self::Record);
 }
 
-/// Readings of the two clocks at an event. They differ while the wall clock is being corrected, or after the machine
-/// slept.
+/// Readings of the two clocks at an event. They differ while the wall clock is being corrected, or after the host was
+/// suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clocks {
     /// The clock for deadlines in memory. It never jumps.
@@ -116,7 +117,7 @@ pub enum Scope {
     All,
     /// One part, identified by a hash. Parts whose hashes collide wait for each other needlessly, which is harmless.
     Part(u64),
-    /// No other response depends on this decision.
+    /// The decision does not depend on other decisions, and none depends on it.
     Independent,
 }
 
@@ -132,17 +133,17 @@ impl Scope {
 }
 
 impl<M: Machine + ?Sized> Outcome<M> {
-    /// Records that must be written as one batch, with their effect.
+    /// Creates an outcome whose records must be written as one batch.
     pub fn atomic(records: Vec<M::Record>, effect: M::Effect) -> Self {
         Self { records, effects: vec![effect], atomic: true, scope: Scope::All }
     }
 
-    /// Records that may be split into several batches, with their effect.
+    /// Creates an outcome whose records may be split into several batches.
     pub fn of(records: Vec<M::Record>, effect: M::Effect) -> Self {
         Self { records, effects: vec![effect], atomic: false, scope: Scope::All }
     }
 
-    /// An effect without records.
+    /// Creates an outcome with one effect and no records.
     pub fn effect(effect: M::Effect) -> Self {
         Self::of(vec![], effect)
     }

@@ -10,9 +10,9 @@ use crate::Scope;
 /// they can still be lost if it fails before they are committed.
 #[derive(Default)]
 pub(crate) struct LoadedRecords {
-    /// The parts of the state that they changed; empty once all are committed.
+    /// The parts of the state that the records changed; empty once all are committed.
     scopes: BTreeSet<Scope>,
-    /// The offset after the last one.
+    /// The offset after the last loaded record.
     end: Offset,
 }
 

@@ -2,15 +2,15 @@
 //! depend on are committed (`CoordinatorRuntime`, `SnapshottableCoordinator`).
 //!
 //! 1. [`Shard::new`] starts with an empty log; [`Shard::resume`] and [`Shard::restore`] start with the state that was
-//!    loaded from one. [`Shard::with_uncommitted`] follows if not all of its records are known to be committed.
+//!    loaded from an existing log. Then call [`Shard::with_uncommitted`] if some loaded records may be uncommitted.
 //! 2. [`Shard::on_event_written`] lets the machine decide and appends its records. It returns the effects whose
 //!    dependencies are committed, and parks the others.
-//! 3. [`Shard::on_committed`] returns parked effects when the high watermark advances, [`Shard::on_timeout`] responses
-//!    that were parked for too long.
+//! 3. [`Shard::on_committed`] returns parked effects when the high watermark advances. [`Shard::on_timeout`] returns
+//!    responses that were parked for too long.
 //! 4. [`Shard::on_resigned`] returns all parked effects when leadership is lost.
 //!
 //! For a log that appends asynchronously, as the controllers' quorum does, [`Shard::on_event`] replaces step 2: it
-//! returns the records to append, and [`Shard::on_append_rejected`] takes them back if the log rejects them.
+//! returns the records to append, and [`Shard::on_append_rejected`] reverts them if the log rejects them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -29,7 +29,7 @@ pub struct Shard<M: Machine> {
     loaded: LoadedRecords,
     /// Appends whose records are not committed, oldest first.
     uncommitted: VecDeque<Uncommitted<M::State>>,
-    /// Parked effects by the offset up to which the log must be committed.
+    /// Parked effects, keyed by the high watermark that releases them.
     parked: BTreeMap<Offset, Vec<Parked<M::Effect>>>,
 }
 
@@ -93,11 +93,11 @@ impl<M: Machine> Shard<M> {
         Self { machine, latest: state, next, high_watermark: next, loaded, uncommitted, parked }
     }
 
-    /// Sets the high watermark of the loaded log. `scopes` are those of the records above it
+    /// Sets the high watermark of the loaded log. `scopes` holds the scopes of the records above it
     /// ([`Machine::record_scope`]): effects that depend on them wait until all loaded records are committed.
     ///
     /// Queries do not wait, and read the whole loaded state. The high watermark that a new leader knows is a lower
-    /// bound: the records above it include changes that the previous leader has confirmed to clients.
+    /// bound: the records above it include changes that the previous leader has acknowledged to clients.
     #[must_use]
     pub fn with_uncommitted(mut self, high_watermark: Offset, scopes: BTreeSet<Scope>) -> Self {
         self.high_watermark = high_watermark.min(self.next);
@@ -106,10 +106,10 @@ impl<M: Machine> Shard<M> {
         self
     }
 
-    /// Replaces the state with that of the log up to `next`, after others (or this node as an earlier leader) wrote to
-    /// it.
+    /// Replaces the state with that of the log up to `next`, after an earlier leader (possibly this node) wrote to the
+    /// log.
     ///
-    /// Pass the state after the whole log: replaying records into a shared state would copy it.
+    /// Takes the fully replayed state rather than records: replaying into a shared state would copy it.
     pub fn restore(&mut self, state: M::State, next: Offset) {
         debug_assert!(
             self.uncommitted.is_empty() && next >= self.next,
@@ -189,8 +189,8 @@ impl<M: Machine> Shard<M> {
         EventContext { now: steady, wall, next: self.next }
     }
 
-    /// Lets the machine decide. Returns `Ok` with records to append, or `Err` if there are none, with the effects that can
-    /// be released now.
+    /// Lets the machine decide. Returns `Ok` if there are records to append. Otherwise returns `Err` with the effects
+    /// that can be released now, and parks them instead if they depend on uncommitted records.
     fn decide(&mut self, at: EventContext, event: M::Event) -> Result<Outcome<M>, Effects<M>> {
         let is_query = M::is_query(&event);
         let state = match self.uncommitted.front() {

@@ -5,10 +5,10 @@ use model::{Offset, Timestamp};
 use crate::transcript::Transcript;
 use crate::{Append, EventContext, Machine, Outcome, RejectedAppend, Scope, Shard};
 
-/// Adds numbers; 0 only reads.
+/// A machine that sums numbers. The event 0 reads the sum and writes no record.
 struct Sum;
 
-/// A sum for each letter: letters are independent parts, and a capital one is a query.
+/// A machine with one sum per letter. Each letter is its own scope, and an uppercase letter is a query.
 #[derive(Default)]
 struct Letters {
     /// Letters whose last addition was rejected.

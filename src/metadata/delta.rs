@@ -15,8 +15,8 @@ pub struct Delta {
     pub brokers: BTreeSet<NodeId>,
     /// Controllers that were registered, changed or removed.
     pub controllers: BTreeSet<NodeId>,
-    /// Created, changed and deleted topics, with their changed partitions. A created or deleted topic has all its
-    /// partitions here.
+    /// Created, changed and deleted topics, with their changed partitions. For a created or deleted topic, all
+    /// partitions are listed.
     pub topics: BTreeMap<TopicId, BTreeSet<PartitionIndex>>,
     /// Resources whose configuration changed.
     pub configs: BTreeSet<ConfigResource>,
@@ -38,7 +38,7 @@ impl Delta {
 
     /// Adds the changes that `record` makes to [`Image::visible`] of `before`. Call it before [`Image::replay`].
     ///
-    /// The records of a metadata transaction are added together when it ends.
+    /// The records of a metadata transaction are added all at once when the transaction ends.
     pub fn replay(&mut self, before: &Image, record: &Record) {
         if let Record::EndTransaction(_) = record {
             if before.in_transaction() {

@@ -27,7 +27,7 @@ const fn feature(name: &'static str, min: i16, max: i16) -> Feature {
 /// Eligible leader replicas (KIP-966).
 pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
 
-/// The KRaft version, which the quorum keeps in a control record. Level 1 has dynamic voters (KIP-853).
+/// The KRaft version, which the quorum keeps in a control record. Level 1 enables dynamic voters (KIP-853).
 pub const KRAFT_VERSION: &str = "kraft.version";
 
 /// All supported features. `metadata.version` is the first, as in Kafka's bootstrap records.

@@ -1,7 +1,7 @@
 //! The latest changes of leaders, ISRs and brokers, with their causes.
 //!
 //! Call [`History::replay`] with each record before [`crate::Image::replay`], and [`History::end_batch`] after each batch
-//! of the metadata log. A batch has all records of a decision, and often the cause comes last: the partitions of a
+//! of the metadata log. Causes are determined per batch, because often the cause comes last: the partitions of a
 //! fenced broker change before its registration does. All partitions that change in a batch with the same cause are one
 //! [`Change`], so the failure of a broker takes one entry however many partitions it leads.
 
@@ -20,7 +20,7 @@ const MAX_LISTED: usize = 20;
 /// Changes with the same cause within this time are merged, in milliseconds: each leader reports its ISRs separately.
 const MERGED_MS: i64 = 1_000;
 
-/// The reason for which leaders and ISRs changed, or an event of a node.
+/// The reason why leaders or ISRs changed, or a change in a node's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
     /// A controller became the active one, in this leader epoch.
@@ -86,9 +86,10 @@ pub type LeaderAndIsr = (NodeId, Vec<NodeId>);
 #[derive(Debug, Default)]
 pub struct History {
     changes: VecDeque<Arc<Change>>,
-    /// The partitions that the present batch has changed so far.
+    /// The partitions changed so far in the current batch, by reason: their count, and the first [`MAX_LISTED`] of
+    /// them.
     partitions: BTreeMap<Reason, (usize, Vec<ChangedPartition>)>,
-    /// The changes of brokers in the present batch so far.
+    /// The changes of brokers in the current batch so far.
     brokers: BTreeMap<NodeId, Cause>,
 }
 

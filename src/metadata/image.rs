@@ -21,9 +21,9 @@ pub use topics::{Partition, Topic};
 /// The image is lossless: [`Image::to_records`] returns records that rebuild it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
-    /// The level of each feature that is not 0.
+    /// The level of each enabled feature; features at level 0 are absent.
     pub features: Map<String, i16>,
-    /// The registered brokers, with all changes since their registration.
+    /// The registered brokers, with all later registration changes applied.
     pub brokers: Map<NodeId, Arc<RegisterBrokerRecord>>,
     /// The registered controllers.
     pub controllers: Map<NodeId, Arc<RegisterControllerRecord>>,

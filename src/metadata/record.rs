@@ -37,7 +37,7 @@ pub enum RecordError {
 
 macro_rules! records {
     ($( $name:ident($record:ident); )*) => {
-        /// A metadata record. Has all record types of Kafka 4.3.
+        /// A metadata record, with one variant for each record type of Kafka 4.3.
         #[derive(Clone, PartialEq)]
         #[allow(missing_docs)] // Each is documented at its declaration.
         pub enum Record {
@@ -124,7 +124,7 @@ records! {
 }
 
 impl Record {
-    /// Encodes the record for the metadata version `at`, as it is in the log.
+    /// Encodes the record in the log format of the metadata version `at`.
     ///
     /// # Errors
     /// A field has a value that the record version for `at` cannot contain.

@@ -6,7 +6,7 @@ use crate::records::*;
 use crate::{Image, MetadataVersion, Partition, Record, Topic};
 
 impl Image {
-    /// Returns the records that create this image from an empty one, without an open metadata transaction.
+    /// Returns the records that create this image from an empty one, excluding any open metadata transaction.
     pub fn to_records(&self) -> Vec<Record> {
         let image = self.visible();
         let mut records = Vec::new();
@@ -33,7 +33,7 @@ impl Image {
         records
     }
 
-    /// Adds the features. The metadata version is the first, since it decides how all others are read.
+    /// Adds the features. The metadata version comes first, since it determines how all other records are read.
     fn write_features(&self, records: &mut Vec<Record>) {
         let (first, others): (Vec<_>, Vec<_>) =
             self.features.iter().partition(|(name, _)| name.as_str() == MetadataVersion::FEATURE);

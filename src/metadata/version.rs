@@ -33,7 +33,7 @@ impl MetadataVersion {
         self.0 >= 11
     }
 
-    /// Returns true if there may be delegation tokens (since 3.6-IV2, KIP-900).
+    /// Returns true if delegation tokens are supported (since 3.6-IV2, KIP-900).
     pub fn has_delegation_tokens(self) -> bool {
         self.0 >= 14
     }
@@ -43,7 +43,7 @@ impl MetadataVersion {
         self.0 >= 12
     }
 
-    /// Returns true if there are metadata transactions (since 3.6-IV1, KIP-868).
+    /// Returns true if metadata transactions are supported (since 3.6-IV1, KIP-868).
     pub fn has_transactions(self) -> bool {
         self.0 >= 13
     }
@@ -58,7 +58,7 @@ impl MetadataVersion {
         self.0 >= 17
     }
 
-    /// Returns true if there are eligible leader replicas (since 4.0-IV1, KIP-966).
+    /// Returns true if eligible leader replicas can be enabled (since 4.0-IV1, KIP-966).
     pub fn has_eligible_leader_replicas(self) -> bool {
         self.0 >= 23
     }

@@ -1,4 +1,4 @@
-//! ACLs: the operations that a principal may or may not do on resources (`AclBinding`).
+//! ACLs: the operations that a principal may or may not perform on resources (`AclBinding`).
 
 use std::cmp::Ordering;
 
@@ -19,7 +19,7 @@ macro_rules! codes {
                 match code { $( $code => Self::$variant, )* _ => Self::Unknown }
             }
 
-            /// Returns its number in requests and metadata records.
+            /// Returns the numeric code used in requests and metadata records.
             pub const fn code(self) -> i8 {
                 self as i8
             }
@@ -221,7 +221,7 @@ impl std::fmt::Display for Acl {
     }
 }
 
-/// A filter for ACLs (`AclBindingFilter`). `None` matches all.
+/// A filter for ACLs (`AclBindingFilter`). A field that is `None` matches any value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclFilter {
     /// The type of the resources.

@@ -1,8 +1,8 @@
 //! Record batches (magic 2, KIP-98) as borrowed bytes.
 //!
-//! To read: [`Batches`] iterates over the batches in a buffer, and [`Batch`] returns the header fields. The records
-//! follow from [`payload`], or one at a time from [`for_each_record`]. [`for_each_partial_record`] validates them
-//! without copying keys and values. To write: [`BatchBuilder`].
+//! To read: [`Batches`] iterates over the batches in a buffer, and [`Batch`] returns the header fields. Read the
+//! records all at once with [`payload`], or one at a time with [`for_each_record`]. [`for_each_partial_record`]
+//! validates them without copying keys and values. To write: [`BatchBuilder`].
 
 mod builder;
 pub mod compression;

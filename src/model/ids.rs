@@ -29,7 +29,7 @@ impl Uuid {
 
     /// Returns an id made of 16 random bytes, in the layout of a random (version 4) UUID.
     ///
-    /// `None` for reserved ids and those whose text starts with a dash, which tools would take for a flag
+    /// `None` for reserved ids and those whose text starts with a dash, which tools would mistake for a flag
     /// (`Uuid.randomUuid`): try again with other bytes.
     pub fn from_random_bytes(bytes: [u8; 16]) -> Option<Self> {
         let id = Self(uuid::Builder::from_random_bytes(bytes).into_uuid());
@@ -78,7 +78,7 @@ impl fmt::Debug for Uuid {
     }
 }
 
-/// The error for a text that is not the base64 of a UUID.
+/// The error for a string that is not a base64-encoded UUID.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{0:?} is not a UUID: 22 characters of URL-safe base64 were expected")]
 pub struct InvalidUuid(String);

@@ -70,7 +70,7 @@ impl ProducerId {
     /// The value in batches without a producer.
     pub const NONE: Self = Self(-1);
 
-    /// Returns whether this is the id of a producer.
+    /// Returns true for a real producer id, false for the "none" sentinel.
     pub const fn is_some(self) -> bool {
         self.0 >= 0
     }
@@ -91,7 +91,7 @@ pub struct ProducerIdAndEpoch {
 }
 
 impl ProducerIdAndEpoch {
-    /// Returns whether the epoch may not grow any more. The largest epoch is reserved for fencing.
+    /// Returns whether the epoch can no longer be bumped. The largest epoch is reserved for fencing.
     pub const fn is_exhausted(self) -> bool {
         self.epoch.0 >= i16::MAX - 1
     }

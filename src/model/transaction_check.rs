@@ -7,8 +7,8 @@ pub struct VerificationGuard(pub u64);
 /// What a partition's leader checks before it appends a batch of a transaction, in addition to the producer epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TransactionCheck {
-    /// Nothing else: `transaction.partition.verification.enable` is off, or the batch is a marker of transaction version
-    /// 0 or 1.
+    /// Only the producer epoch is checked: `transaction.partition.verification.enable` is off, or the batch is a marker
+    /// of transaction version 0 or 1.
     #[default]
     EpochOnly,
     /// The transaction must be open on the partition.

@@ -1,5 +1,5 @@
 //! Accepts the connections of a listener (Kafka's `Acceptor`). A client counts as connected once its handshake is
-//! complete; until then it has its own limits, and delays no other client.
+//! complete; until then only the handshake limits apply to it, and it delays no other client.
 
 #[cfg(test)]
 mod tests;
@@ -57,7 +57,8 @@ impl Acceptor {
         self.listener.local_addr()
     }
 
-    /// Accepts connections and starts their tasks. Dropping the future closes those in the handshake.
+    /// Accepts connections and starts their tasks. Dropping the future closes connections that are still in the
+    /// handshake.
     pub(crate) async fn run<S: Service>(mut self, registry: Arc<Registry>, service: Arc<S>) {
         loop {
             registry.wait_until_may_accept(&self.name, self.is_evictable).await;
@@ -92,8 +93,8 @@ impl Acceptor {
         }
     }
 
-    /// Counts a new connection towards the rates, and starts its handshake. Returns the connection at once if it needs
-    /// no handshake.
+    /// Counts a new connection towards the connection rate quotas, and starts its handshake. Returns the connection if
+    /// it needs no handshake; `None` if the handshake is in progress or the connection was rejected.
     async fn accepted(&mut self, stream: Stream, registry: &Registry) -> Option<Transport> {
         let limits = registry.limits.load_full();
         let ip = stream.peer_addr().ip();
@@ -153,7 +154,7 @@ impl Acceptor {
     }
 }
 
-/// Accepts a connection after the pause.
+/// Waits until `paused_until`, then accepts a connection.
 async fn accept(listener: &Listener, paused_until: Option<Instant>) -> io::Result<Stream> {
     if let Some(until) = paused_until {
         host::task::sleep_until(until).await;

@@ -15,7 +15,7 @@ pub(crate) struct Activity {
     frame_received: AtomicU64,
     /// Bytes of the frame received at the start of that window.
     watched_from: AtomicU64,
-    /// Result of the last evaluation.
+    /// True if the frame was arriving too slowly at the last evaluation.
     frame_slow: AtomicBool,
     /// When the socket stopped accepting response bytes; 0 while it accepts them.
     write_since: AtomicU64,
@@ -66,7 +66,7 @@ impl Activity {
     }
 
     /// Pauses the rate measurement while the frame waits for memory rather than for the client. Returns the elapsed
-    /// time for [`Self::resume`].
+    /// milliseconds of the window, to be passed to [`Self::resume`]; `None` if no frame is incomplete.
     pub(crate) fn pause(&self, now: u64) -> Option<u64> {
         let since = self.frame_since.swap(0, Relaxed);
         (since != 0).then(|| now.saturating_sub(since))

@@ -30,7 +30,7 @@ impl BufferPool {
         if len <= LARGEST { len.next_power_of_two().max(SMALLEST) } else { len }
     }
 
-    /// Reallocates the buffer to a capacity of `size`; its content stays.
+    /// Reallocates the buffer to a capacity of `size`; its contents are preserved.
     pub(crate) fn resize(&self, buffer: &mut Vec<u8>, size: usize) {
         if size > LARGEST && buffer.capacity() > LARGEST {
             // The allocator remaps pages of large blocks instead of copying bytes.

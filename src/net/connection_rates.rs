@@ -1,5 +1,4 @@
-//! Quotas for new connections (`ConnectionQuotas`, KIP-612): those of the server, of each listener, and of each client
-//! address.
+//! Quotas for new connections (`ConnectionQuotas`, KIP-612): server-wide, per listener, and per client address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -22,14 +21,14 @@ struct Rates {
     total: Rate,
     by_listener: BTreeMap<Arc<str>, Rate>,
     by_ip: ClientQuotas,
-    /// The limits of `by_ip`.
+    /// The limits last applied to `by_ip`, kept to detect changes.
     ip_limits: Arc<quotas::Limits>,
 }
 
 /// The result of accepting a connection. Delays are capped at the length of one quota sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// Serve the connection, and accept no other on this listener for this time, which may be zero.
+    /// Serve the connection, then pause the listener for this duration, which may be zero.
     Serve(Duration),
     /// The address exceeds its quota: close the connection after this time.
     Reject(Duration),
@@ -42,7 +41,7 @@ impl ConnectionRates {
         Self(Mutex::new(Rates { total: Rate::default(), by_listener: BTreeMap::new(), by_ip, ip_limits }))
     }
 
-    /// Counts a new connection. The quota of the server does not apply to the inter-broker listener (`is_protected`).
+    /// Counts a new connection. The server-wide quota does not apply to the inter-broker listener (`is_protected`).
     pub(crate) fn record(&self, limits: &Limits, listener: &Arc<str>, is_protected: bool, ip: IpAddr) -> Admission {
         if !limits.has_connection_rates() {
             return Admission::Serve(Duration::ZERO);
@@ -101,7 +100,7 @@ mod tests {
             admissions.last().unwrap()
         };
         let (free, second) = (Admission::Serve(Duration::ZERO), Duration::from_secs(1));
-        // 10 seconds' worth of connections are free.
+        // 10 seconds' worth of connections are not throttled.
         assert_eq!(accept("A", false, 1, 10), free);
         assert!(matches!(accept("A", false, 1, 1), Admission::Reject(time) if time > second / 2));
         assert_eq!(accept("A", false, 2, 10), free);

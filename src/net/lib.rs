@@ -7,7 +7,7 @@
 //!    wait.
 //! 2. [`BoundListeners::serve`] accepts connections and passes each request to the [`Service`], which returns a
 //!    [`RequestOutcome`]: the [`Response`], or a future that produces it while later requests are handled.
-//! 3. [`Server::failed`] completes if a listener fails for good; [`Server::stop`] lets pending responses leave, then
+//! 3. [`Server::failed`] completes if a listener fails for good; [`Server::stop`] sends pending responses, then
 //!    closes all connections.
 //!
 //! An [`acceptor`] for each listener completes the handshakes of its clients. A connection has the [`transport`] that

@@ -13,13 +13,13 @@ pub type SharedLimits = Arc<ArcSwap<Limits>>;
 pub(crate) const SMALL_FRAME: usize = 64 << 10;
 /// Size of the first read on a connection that was idle.
 pub(crate) const FIRST_READ: usize = 16 << 10;
-/// Smallest read, used where large frames are expected: fewer of their bytes are copied.
+/// Smallest read size. Used when large frames are expected, so that fewer of their bytes are copied.
 pub(crate) const MIN_READ: usize = 4 << 10;
 /// Initial buffer of a large frame from a client that has not sent one yet.
 pub(crate) const INITIAL_LARGE_BUFFER: usize = 128 << 10;
 /// Largest file chunk that is written together with the bytes around it rather than by `sendfile`.
 pub(crate) const INLINE_FILE: u32 = 16 << 10;
-/// Part of a file chunk that is in memory at a time where `sendfile` cannot be used.
+/// Maximum bytes of a file chunk that are read into memory at a time when `sendfile` cannot be used.
 pub(crate) const COPIED_FILE: u32 = 64 << 10;
 /// Interval between checks for idle and stalled connections, and thus the maximum delay in closing them.
 pub(crate) const TICK_MS: u64 = 500;
@@ -58,18 +58,19 @@ pub struct Limits {
     /// Maximum duration of a handshake. Cut to a tenth for handshakes that begin while more than half of
     /// `max_handshakes` are in progress, so that silent clients cannot keep others from connecting.
     pub handshake_ms: u64,
-    /// Maximum time from the connection of a client until it is authenticated, on listeners with SASL.
+    /// Time that a client has to authenticate after connecting to a SASL listener.
     pub login_ms: u64,
     /// `connections.max.idle.ms`: a connection without a transfer in either direction is closed, unless it waits for a
-    /// response; negative is never.
+    /// response; a negative value disables this.
     pub connections_max_idle_ms: i64,
     /// Requests of one connection that may be in flight at the same time.
     pub requests_in_flight: usize,
     /// Total size of the requests in flight on one connection; one request may exceed it.
     pub request_bytes_in_flight: u64,
-    /// Unsent responses in memory per connection; above it, no more of its requests are read.
+    /// Limit on unsent response bytes in memory per connection; above it, no more of its requests are read.
     pub response_bytes_per_connection: u64,
-    /// Unsent responses in memory of all connections; above it, connections that accept no bytes are closed.
+    /// Limit on unsent response bytes in memory across all connections; above it, connections that accept no bytes are
+    /// closed.
     pub response_bytes: u64,
     /// Maximum time for which a client may accept no response bytes while `response_bytes` is exceeded.
     pub write_stall_ms: u64,
@@ -114,12 +115,12 @@ impl Limits {
         Arc::new(ArcSwap::from_pointee(self))
     }
 
-    /// Returns the maximum number of connections of an address.
+    /// Returns the maximum number of connections from an address.
     pub(crate) fn for_ip(&self, address: &IpAddr) -> u32 {
         self.max_connections_per_ip_overrides.get(address).copied().unwrap_or(self.max_connections_per_ip)
     }
 
-    /// Returns true if there is any limit for the rate of new connections.
+    /// Returns true if there is any limit on the rate of new connections.
     pub(crate) fn has_connection_rates(&self) -> bool {
         self.max_connection_creation_rate < u32::MAX
             || !self.max_connection_creation_rate_per_listener.is_empty()

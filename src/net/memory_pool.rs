@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-/// A number of bytes that all connections share.
+/// A memory budget that all connections share.
 ///
 /// Frames allocate while they are being read, so all of them together could end up waiting for each other. Hence one
 /// frame at a time may exceed the limit until its request is handled: some frame always makes progress.

@@ -22,7 +22,7 @@ use crate::{Frame, RequestOutcome, Response, Service};
 /// Length prefix of each frame, in bytes.
 const PREFIX: usize = 4;
 
-/// Reads one connection.
+/// Reads the requests of one connection.
 pub(crate) struct Reader<S: Service> {
     read: ReadHalf,
     shared: Arc<Shared>,
@@ -246,7 +246,7 @@ impl<S: Service> Reader<S> {
         self.hand_over(frame.finish(), arrived).await
     }
 
-    /// Returns the present time, if the times of requests are measured.
+    /// Returns the current time as a request's arrival time; `None` if request latencies are not measured.
     fn arrived(&self) -> Option<Instant> {
         self.service.measures_requests().then(monotonic)
     }
@@ -305,7 +305,7 @@ async fn wait_for_slot(shared: &Shared) -> Step {
     if open { Continue(()) } else { Break(End::Drain) }
 }
 
-/// Waits for a client. Returns `None` if it is not authenticated in time.
+/// Awaits `wait`. Returns `None` if the authentication deadline passes first.
 async fn before_login_deadline<T>(deadline: Option<Instant>, wait: impl Future<Output = T>) -> Option<T> {
     match deadline {
         None => Some(wait.await),
@@ -328,7 +328,7 @@ async fn wait_while_muted(shared: &Shared, read: &ReadHalf) {
     }
 }
 
-/// Waits for memory or the client, but no longer than the connection lasts.
+/// Awaits `event`. Returns `Break` if the connection stops taking requests first.
 async fn unless_stopped(shared: &Shared, event: impl Future<Output = ()>) -> Step {
     let mut event = pin!(event);
     poll_fn(|cx| {

@@ -30,7 +30,7 @@ pub(crate) struct Registry {
     pub(crate) partial_bytes: AtomicU64,
     /// Limit for `partial_bytes`, above which slow connections are closed.
     max_partial_bytes: u64,
-    /// Unsent responses in memory.
+    /// Memory held by the unsent responses of all connections.
     pub(crate) response_bytes: Arc<AtomicU64>,
     started: Instant,
     now: AtomicU64,
@@ -69,7 +69,7 @@ pub struct Stats {
     pub response_bytes: u64,
 }
 
-/// The numbers of open connections. Outlives the server.
+/// A handle for reading the open connection counts. May outlive the server.
 #[derive(Clone)]
 pub struct ConnectionCounts(pub(crate) Arc<Registry>);
 

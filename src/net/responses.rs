@@ -22,7 +22,7 @@ const BATCH_BYTES: u64 = 256 << 10;
 #[derive(Debug)]
 pub(crate) struct ResponseQueue {
     state: Mutex<State>,
-    /// Unsent response bytes in memory of all connections.
+    /// Unsent response bytes in memory across all connections.
     total_bytes: Arc<AtomicU64>,
 }
 
@@ -32,7 +32,7 @@ struct State {
     in_flight: usize,
     request_bytes: u64,
     response_bytes: u64,
-    /// End of the longest throttle time so far.
+    /// The time until which the connection is muted: the latest end of any throttle time.
     muted_until: Option<Instant>,
     phase: Phase,
     reader: Option<Waker>,
@@ -87,7 +87,7 @@ pub(crate) struct Batch {
     requests: usize,
     request_bytes: u64,
     response_bytes: u64,
-    /// True if the connection is closed after them.
+    /// True if the connection is closed once the batch is sent.
     pub(crate) closes: bool,
     timers: Vec<Timer>,
 }

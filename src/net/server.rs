@@ -109,7 +109,7 @@ impl Server {
         self.tasks.failed().await
     }
 
-    /// Returns the numbers of open connections, for metrics.
+    /// Returns a handle to the open connection counts, for metrics.
     pub fn connection_counts(&self) -> ConnectionCounts {
         ConnectionCounts(Arc::clone(&self.registry))
     }

@@ -18,17 +18,18 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the state of a new connection. Called once it is accepted and within the limits.
     fn connected(&self, peer: PeerInfo) -> Self::Connection;
 
-    /// Returns the size limit in bytes of the next request, if it is lower than `socket.request.max.bytes`.
+    /// Returns the size limit in bytes of the next request while the client has yet to authenticate; `None` otherwise.
+    /// As long as this is `Some`, the authentication deadline ([`crate::Limits::login_ms`]) applies too.
     fn request_max_bytes(&self, _connection: &Self::Connection) -> Option<i32> {
         None
     }
 
-    /// Returns true if the times of requests are measured, see [`Service::request_times`].
+    /// Returns true if request latencies are measured; see [`Service::request_times`].
     fn measures_requests(&self) -> bool {
         false
     }
 
-    /// Returns the histograms for the times of the last request; `None` if they are not measured.
+    /// Returns the latency histograms in which to record the last request; `None` if latencies are not measured.
     fn request_times(&self, _connection: &Self::Connection) -> Option<Arc<RequestTimes>> {
         None
     }
@@ -53,7 +54,7 @@ pub struct PeerInfo {
     pub local: SocketAddr,
     /// The client's certificate in DER, if it presented one.
     pub certificate: Option<Vec<u8>>,
-    /// The number of the connection, unique within this process.
+    /// The number of the connection, unique within its [`crate::Server`].
     pub number: u64,
 }
 
@@ -75,8 +76,8 @@ pub enum Response {
     None,
     /// Chunks, sent in order; the first begins with the frame's length prefix.
     Chunks(Vec<Chunk>),
-    /// As [`Response::Chunks`], if there are any. The connection is muted for this long from then on: no more requests
-    /// are read from it (KIP-219).
+    /// As [`Response::Chunks`], but the list may be empty. The connection is then muted for the given duration: no more
+    /// requests are read from it (KIP-219).
     Throttled(Vec<Chunk>, Duration),
     /// As [`Response::Chunks`]. The connection is closed afterwards.
     Last(Vec<Chunk>),
@@ -102,7 +103,7 @@ pub enum Chunk {
 }
 
 impl Chunk {
-    /// Returns the bytes that it holds in memory.
+    /// Returns the number of bytes that the chunk holds in memory.
     pub(crate) fn in_memory(&self) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes.len() as u64,

@@ -6,12 +6,12 @@ use std::time::Duration;
 use host::clock::{Instant, monotonic};
 use telemetry::RequestTimes;
 
-/// The time of one request. Each step is recorded when it ends.
+/// Times one request. Each stage is recorded when it ends.
 #[derive(Debug)]
 pub(crate) struct Timer {
     times: Arc<RequestTimes>,
     arrived: Instant,
-    /// The end of the last step.
+    /// The end of the previous stage.
     last: Instant,
 }
 
@@ -25,12 +25,12 @@ impl Timer {
         Self { times, arrived, last }
     }
 
-    /// Records that the response was known at once.
+    /// Records that the response was ready immediately: its remote time is zero.
     pub(crate) fn is_ready(&self) {
         self.times.remote.record(Duration::ZERO);
     }
 
-    /// Records that the response is known now.
+    /// Records that a delayed response has become ready, which ends its remote time.
     pub(crate) fn becomes_ready(&mut self) {
         let now = monotonic();
         self.times.remote.record(now.duration_since(self.last));

@@ -101,7 +101,7 @@ impl ChannelBuilder {
 }
 
 impl ReadHalf {
-    /// Waits until [`Self::read`] may return something, so that no buffer is needed meanwhile. May return spuriously;
+    /// Waits until the connection is readable, so that an idle connection needs no buffer. May return spuriously;
     /// cancel-safe.
     pub(crate) async fn readable(&self) -> io::Result<()> {
         with_half!(self, half => half.readable().await)

@@ -21,7 +21,7 @@ const MAX_SLICES: usize = 64;
 /// Read-ahead of a file chunk: if this range is not in the page cache, another thread loads it.
 const READ_AHEAD: u64 = 512 << 10;
 
-/// Writes one connection.
+/// Writes the responses of one connection.
 pub(crate) struct Writer {
     write: WriteHalf,
     shared: Arc<Shared>,

@@ -1,5 +1,5 @@
-//! The first batches that a new leader writes: the leader change, the voters, the records of a new cluster, and the
-//! abort of an open transaction (`ActivationRecordsGenerator`).
+//! The first batches that a new leader writes: the leader change, the voters, the bootstrap records of a new cluster,
+//! and the abort of an open transaction (`ActivationRecordsGenerator`).
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ use crate::snapshot::{self, SnapshotId};
 use crate::start::{self, StartError, VoterSet};
 
 /// Builds the first batches of a leader epoch: the leader change, the voters if the log does not name them yet, and the
-/// records of [`activation`].
+/// records of [`activation`]. `granting` lists the voters that voted for this leader.
 pub(crate) fn first_batches(
     config: &QuorumConfig,
     state_machine: &MetadataStateMachine,
@@ -49,8 +49,8 @@ pub(crate) fn first_batches(
     Proposal::new(bytes.into()).map_err(|e| StartError::Encode(e.to_string()))
 }
 
-/// Returns the activation records: those of a new cluster, or the abort of a transaction that the previous leader left
-/// open.
+/// Returns the activation records: the bootstrap records of a new cluster, or the abort of a transaction that the
+/// previous leader left open.
 fn activation(config: &QuorumConfig, image: &Image) -> Result<Vec<Record>, StartError> {
     let mut records: Vec<Record> = Vec::new();
     if image.in_transaction() {
@@ -98,7 +98,8 @@ pub(crate) fn bootstrap(dir: &Path) -> Result<Vec<Record>, StartError> {
     Ok(features::bootstrap(&[]).unwrap_or_default())
 }
 
-/// Returns the cluster-wide default of `min.insync.replicas`, which eligible leader replicas need (KIP-966).
+/// Returns the record that sets the cluster-wide default of `min.insync.replicas`, which eligible leader replicas need
+/// (KIP-966).
 fn min_insync_replicas(value: i32) -> Record {
     const BROKER: i8 = 4;
     ConfigRecord {

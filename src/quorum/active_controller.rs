@@ -1,5 +1,5 @@
-//! The active controller, for one leader epoch: processes events over the committed records and its own proposals
-//! (`QuorumController`).
+//! The active controller, for one leader epoch: processes events against an image that includes its own uncommitted
+//! proposals (`QuorumController`).
 //!
 //! [`ActiveController::decide`] returns proposals. The event loop writes each to openraft and passes its future to
 //! [`ActiveController::proposed`]; [`ActiveController::next_commit`] waits for them in order and sends the replies.
@@ -31,7 +31,8 @@ pub(crate) struct Submission {
 pub(crate) type PendingWrite =
     <openraft::impls::OneshotResponder<Types> as openraft::raft::responder::Responder<Types>>::Receiver;
 
-/// Size in bytes at which a proposal is closed: several small entries reach the other voters sooner than a large one.
+/// Size in bytes at which a new proposal is started: several small entries reach the other voters sooner than a large
+/// one.
 const PROPOSAL_BYTES: usize = 256 * 1024;
 /// Maximum number of proposals in flight. Events that arrive at the limit are batched into the next proposal and share
 /// one flush.
@@ -50,7 +51,7 @@ pub(crate) struct ActiveController {
 
 impl ActiveController {
     /// Starts to process events. `image` and `end` include the activation records of this epoch.
-    /// `commit_times` gets the time that each proposal takes to be committed.
+    /// `commit_times` records the time that each proposal takes to be committed.
     pub(crate) fn begin(
         epoch: LeaderEpoch,
         controller: Controller,
@@ -71,7 +72,7 @@ impl ActiveController {
         self.in_flight.len() < MAX_IN_FLIGHT
     }
 
-    /// Returns true if proposals are uncommitted.
+    /// Returns true if any proposal is still uncommitted.
     pub(crate) fn has_in_flight(&self) -> bool {
         !self.in_flight.is_empty()
     }
@@ -110,7 +111,7 @@ impl ActiveController {
         proposals
     }
 
-    /// Notes that a proposal was given to openraft.
+    /// Tracks a proposal that was submitted to openraft. `end` is the offset after its last record.
     pub(crate) fn proposed(&mut self, end: Offset, write: PendingWrite) {
         self.in_flight.push_back((end, monotonic(), write));
     }

@@ -29,7 +29,7 @@ pub enum Damaged {
 pub(crate) enum Entry<'a> {
     /// A control record of the quorum.
     Control(Control),
-    /// A record of the controller, framed.
+    /// An encoded metadata record, including its frame (type and version).
     Record(&'a [u8]),
 }
 

@@ -1,12 +1,12 @@
-//! The history of changes that the metadata state machine writes, and others read.
+//! The history of cluster changes, written by the metadata state machine and shown by the console.
 
 use std::sync::Arc;
 
 use metadata::history::{Change, History};
 use parking_lot::{Mutex, MutexGuard};
 
-/// The latest changes of leaders, ISRs and brokers: those since the last snapshot that this node started from, at most
-/// two thousand. Clones share them.
+/// The latest changes of leaders, ISRs and brokers: at most 2,000, going back no further than the snapshot that this
+/// node started from. Clones share the history.
 #[derive(Clone, Debug)]
 pub struct ChangeHistory(Arc<Mutex<History>>);
 

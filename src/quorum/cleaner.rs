@@ -15,14 +15,14 @@ use crate::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine
 use crate::settings::MetadataLogConfig;
 use crate::snapshot::{self, SnapshotError, SnapshotId};
 
-/// Interval of housekeeping: snapshots, retention and deleted files.
+/// Interval of housekeeping: flushing the log, applying retention, and removing files marked for deletion.
 pub(crate) const HOUSEKEEPING_MS: u64 = 5_000;
 
 /// The snapshots of a metadata log, and the time of the last one.
 pub(crate) struct Snapshots {
     dir: PathBuf,
     config: MetadataLogConfig,
-    /// Oldest first.
+    /// The snapshots on disk, oldest first.
     ids: Vec<SnapshotId>,
     last: Instant,
 }

@@ -1,6 +1,6 @@
 //! Primitive types of control records, the journal and the voters' messages (the flexible encoding of KIP-482).
 
-/// The bytes do not match their type and version.
+/// The bytes are not a valid encoding of the expected type and version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the bytes are malformed")]
 pub struct Malformed;

@@ -10,7 +10,7 @@ use crate::codec::{Malformed, Reader, Writer};
 pub struct Voter {
     /// Its `node.id`.
     pub id: NodeId,
-    /// The directory of its metadata log.
+    /// The directory id of its metadata log.
     pub directory_id: DirectoryId,
     /// The endpoints of its controller listeners.
     pub endpoints: Vec<Endpoint>,

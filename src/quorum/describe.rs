@@ -26,9 +26,9 @@ pub struct VoterState {
     pub id: NodeId,
     /// The directory id of its metadata log; zero if voters are static.
     pub directory_id: DirectoryId,
-    /// Its log end offset, with uncommitted records; -1 if unknown.
+    /// Its log end offset, including uncommitted records; -1 if unknown.
     pub log_end: Offset,
-    /// The last time it responded to the leader; -1 if it has not in this epoch. For the leader itself, the present
+    /// The last time it responded to the leader; -1 if it has not in this epoch. For the leader itself, the current
     /// time.
     pub last_fetch: Timestamp,
     /// The last time it had the leader's whole log; -1 if never in this epoch. For the leader, the current time.
@@ -67,7 +67,7 @@ impl Quorum {
         Some(Description { leader: self.node(), epoch: status.epoch, high_watermark: status.end, voters })
     }
 
-    /// Returns the node that this one has voted for in the present epoch, or that it follows.
+    /// Returns the node that this one has voted for in the current epoch, or that it follows.
     pub fn vote(&self) -> Option<NodeId> {
         let vote = self.parts.running().raft.server_metrics().borrow().vote;
         vote.leader_id.voted_for.map(node_id)

@@ -3,8 +3,8 @@
 //!
 //! States: *follower* → (openraft elects this node) *leader without activation* → (the first records of the epoch are
 //! committed) *active controller* → (another term, or another leader) *follower*. If a proposal is not applied, the
-//! node resigns and becomes active again with the committed state. Without contact to a majority the active controller
-//! keeps its state, but rejects events.
+//! node resigns and becomes active again with the committed state. Without contact with a majority the active
+//! controller keeps its state, but rejects events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,9 +47,9 @@ pub(crate) struct Driver {
     /// True while this node is the leader of the current term.
     pub(crate) leads: bool,
     pub(crate) active_controller: Option<ActiveController>,
-    /// The activation records of this node's term, while they are uncommitted.
+    /// The term and the pending write of this node's activation records, while they are uncommitted.
     pub(crate) activation: Option<(u64, PendingWrite)>,
-    /// The job that writes snapshots and applies the retention, while it runs.
+    /// The job that writes snapshots and applies retention, while it runs.
     pub(crate) housekeeping: Option<task::JoinHandle<Result<(), String>>>,
 }
 
@@ -105,7 +105,7 @@ impl Driver {
                 () = task::sleep_until(tick) => {}
             }
             self.check_quorum();
-            // Timed work depends on the clock only: a stream of events neither delays nor repeats it.
+            // Check the clock after every wakeup, so that periodic work stays on schedule however many events arrive.
             let now = clock::monotonic();
             if now >= tick {
                 tick = now.plus_ms(heartbeat);
@@ -259,7 +259,7 @@ impl Driver {
         }
         let trigger = self.raft.trigger();
         let done = if seen.snapshot.is_some_and(|id| id.index >= upto) {
-            // Purge in steps, not entry by entry.
+            // Amortize the purges: wait until the journal exceeds its limits by 25%.
             if journal.purgeable(JOURNAL_LIMITS.0 * 5 / 4, JOURNAL_LIMITS.1 * 5 / 4).is_none() {
                 return Ok(());
             }
@@ -340,7 +340,7 @@ impl Driver {
             }
         };
         let _ = task::timeout(Duration::from_millis(self.peers.election.request_timeout_ms), caught_up).await;
-        // Further heartbeats would keep the others from voting.
+        // Further heartbeats would keep the other voters from voting.
         self.heartbeats.resign();
         let timeout = self.peers.timeout_ms(successor);
         if let Err(error) = self.peers.request(successor, &raft::Message::EndQuorumEpoch { term }, timeout).await {
@@ -354,7 +354,8 @@ impl Driver {
         let _ = task::timeout(Duration::from_millis(longest), other).await;
     }
 
-    /// Waits a moment until this voter's last entry is applied, so that its metadata log is complete.
+    /// Waits, for at most the leader timeout, until the last journal entry is applied, so that the metadata log is
+    /// complete.
     async fn wait_until_applied(&mut self) {
         let last = self.store.journal().last();
         let mut metrics = self.raft.metrics();

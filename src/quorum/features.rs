@@ -9,7 +9,7 @@ use metadata::{MetadataVersion, Record};
 pub(crate) struct Unsupported {
     pub(crate) feature: String,
     pub(crate) level: i16,
-    /// The supported levels; `None` if there is no such feature.
+    /// The lowest and the highest supported level; `None` if there is no such feature.
     pub(crate) known: Option<(i16, i16)>,
 }
 

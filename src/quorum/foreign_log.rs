@@ -2,7 +2,7 @@
 //!
 //! Apache Kafka may leave a different log on each voter. All begin with the committed records, but each may end with
 //! records that no majority ever had, in epochs unknown to the others. No voter can tell from its own log where the
-//! committed part ends. So a journal that continues such a log is *unconfirmed*:
+//! committed part ends. So a journal (openraft's log) that continues such a log is *unconfirmed*:
 //!
 //! - A synthetic entry stands for the whole log. Its id is derived from the log's last epoch and end offset, so ids
 //!   compare as Raft compares logs. openraft counts votes as usual, and whoever is elected has all committed records.
@@ -28,9 +28,9 @@ use crate::metadata_state_machine::{MetadataSnapshot, StateMachineError};
 use crate::raft::{Journal, Mark, Marks, OffsetAndEpoch, ReplacedLog, ReplacementStage};
 use crate::snapshot::{SUFFIX, SnapshotError, SnapshotId};
 
-/// File of a leader's log that is to replace the local one.
+/// File name prefix of a leader's log that is to replace the local one.
 const REPLACEMENT_PREFIX: &str = "raft-base-";
-/// File of an unconfirmed local log that is sent to other voters.
+/// File name prefix of an unconfirmed local log that is sent to other voters.
 const OFFER_PREFIX: &str = "raft-offer-";
 
 fn path_of(dir: &Path, kind: &str, id: SnapshotId) -> PathBuf {
@@ -79,7 +79,8 @@ pub(crate) fn replace_log(dir: &Path, log: &MetadataLog, now: Timestamp) -> Resu
     Ok(())
 }
 
-/// Resumes a replacement after a restart. Returns the marks, and removes files that are no longer needed.
+/// Resumes a replacement after a restart. Removes files that are no longer needed, and returns the content of the
+/// `raft-mark` file, if it exists.
 pub(crate) fn resume_replacement(
     dir: &Path,
     log: &MetadataLog,

@@ -18,7 +18,7 @@ use crate::snapshot::{self, KraftState, SnapshotId};
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 /// The directory of the metadata log.
 pub const METADATA_DIR: &str = "__cluster_metadata-0";
-/// The versions of kraft.version that a voter supports.
+/// The lowest and the highest kraft.version that a voter supports.
 pub(crate) const KRAFT_VERSIONS: (i16, i16) = (0, 1);
 
 /// Parameters of [`format`].
@@ -39,7 +39,7 @@ pub struct Format {
     pub ignore_formatted: bool,
     /// Feature levels that differ from the defaults (`--feature`).
     pub features: Vec<(String, i16)>,
-    /// The first users (`--add-scram`).
+    /// SCRAM credentials of the initial users (`--add-scram`).
     pub credentials: Vec<UserScramCredentialRecord>,
 }
 

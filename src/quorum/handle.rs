@@ -29,9 +29,10 @@ const QUEUE: usize = 1024;
 /// This node's voter in the KRaft quorum.
 ///
 /// [`Quorum::start`] opens the metadata log and joins the quorum. [`Quorum::submit`] processes an event on the active
-/// controller, and returns once its records are committed. [`Quorum::watch`] has the latest image,
+/// controller, and returns once its records are committed. [`Quorum::watch`] provides the latest image,
 /// [`Quorum::watch_status`] the leader and the epoch. The listener passes messages of other voters to
-/// [`Quorum::serve`]. [`Quorum::shutdown`] stops the voter gracefully; dropping the handle aborts it.
+/// [`Quorum::serve`]. [`Quorum::shutdown`] stops the voter gracefully; dropping the handle also stops it, but does not
+/// wait.
 pub struct Quorum {
     node: NodeId,
     submissions: mpsc::Sender<Submission>,
@@ -59,7 +60,7 @@ impl std::ops::Deref for Parts {
 }
 
 impl Parts {
-    /// Returns the present openraft instance.
+    /// Returns the current openraft instance.
     pub(crate) fn running(&self) -> Arc<RaftInstance> {
         self.running.read().clone()
     }
@@ -68,11 +69,11 @@ impl Parts {
 /// The state of the quorum, as this node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The leader of the epoch; `None` if unknown, and on a leader without contact to a majority.
+    /// The leader of the epoch; `None` if unknown, and on a leader without contact with a majority.
     pub leader: Option<NodeId>,
     /// The latest known epoch.
     pub epoch: LeaderEpoch,
-    /// The end offset of what is committed and applied here.
+    /// The end offset of the committed records that this node has applied and published.
     pub end: Offset,
     /// True if this node is the active controller: it is the leader, has applied all earlier entries, and has contact
     /// with a majority.
@@ -115,7 +116,7 @@ pub enum SubmitError {
 }
 
 impl Quorum {
-    /// Opens the metadata log of a formatted directory, joins the quorum, and returns the present image.
+    /// Opens the metadata log of a formatted directory, joins the quorum, and returns the current image.
     ///
     /// If this node is the only voter, it is the active controller of a new epoch when this returns. Otherwise this
     /// returns at once, and an election follows.
@@ -256,7 +257,7 @@ impl Quorum {
         }
     }
 
-    /// Returns the present state of the quorum.
+    /// Returns the current state of the quorum.
     pub fn status(&self) -> Status {
         self.status.borrow().clone()
     }
@@ -335,7 +336,7 @@ async fn run_voter(
             timers.spawn(async move { election_timer.election_timer.run(&election_timer.raft).await });
             timers.spawn(async move { heartbeats.heartbeats.run(&heartbeats.raft).await });
         }
-        // A panic of a timer stops the node, even if the driver restarts at the same time.
+        // A panic of a timer stops the node, even if the voter restarts at the same time.
         let ended = tokio::select! {
             biased;
             reason = failed(&mut timers) => Err(reason),

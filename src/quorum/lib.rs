@@ -2,15 +2,15 @@
 //!
 //! A *controller* runs a [`Quorum`]. [`Quorum::start`] opens the log and joins the quorum, [`Quorum::submit`] processes
 //! an event on the active controller, [`Quorum::watch`] returns the image, [`Quorum::fetch`] serves observers, and
-//! [`Quorum::shutdown`] ends it.
+//! [`Quorum::shutdown`] stops the voter.
 //!
 //! A *broker* without the controller role runs an [`Observer`]. [`Observer::start`] keeps a copy of the log by fetching
 //! from a [`MetadataSource`], and [`Observer::watch`] returns the image.
 //!
 //! Voters replicate entries with openraft. An entry carries the records that the active controller's [`controller`]
 //! decided. Committed records are appended to `__cluster_metadata-0` in Kafka's format, the same bytes on every
-//! controller, so that Apache Kafka can continue from the directory, and Ottla from Apache Kafka's. Then the new image
-//! is published, and last the submitter gets its reply.
+//! controller, so that Apache Kafka and Ottla can each start on a directory that the other wrote. Then the new image
+//! is published, and finally the submitter gets its reply.
 
 mod activation;
 mod active_controller;

@@ -46,7 +46,7 @@ impl MetadataLog {
             retention_ms: -1,
             ..LogConfig::default()
         };
-        // Checks all batches, as Kafka does: the log is short, and the whole cluster depends on it.
+        // Validate every batch on opening, as Kafka does: the log is short, and the whole cluster depends on it.
         let opening = OpenOptions { topic_id: Some(Uuid::METADATA_TOPIC), ..OpenOptions::new(dir, config) };
         let log = Log::open(opening, now)?;
         log.set_high_watermark(log.end_offset());
@@ -70,7 +70,7 @@ impl MetadataLog {
         self.log.latest_epoch().unwrap_or(LeaderEpoch(0))
     }
 
-    /// Appends a batch that has its offset and epoch already. It is on disk after [`MetadataLog::flush`].
+    /// Appends a batch whose offset and epoch are already assigned. It is on disk after [`MetadataLog::flush`].
     pub(crate) fn append(&self, batch: Bytes) -> Result<(), LogError> {
         // Pass the maximum epoch to bypass the leader epoch check.
         self.log.append_as_follower(&batch, LeaderEpoch(i32::MAX), host::clock::now())?;

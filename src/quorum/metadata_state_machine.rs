@@ -2,7 +2,7 @@
 //! [`crate::publisher`], which publishes the images, it corresponds to Kafka's `MetadataLoader`.
 //!
 //! All controllers apply the same entries in the same order. Records carry their timestamps already, so the logs are
-//! equal byte by byte.
+//! byte-for-byte identical.
 //!
 //! Order of use: [`MetadataStateMachine::apply`] for each committed entry, then [`MetadataStateMachine::applied`] for
 //! the new image. [`MetadataStateMachine::install`] replaces the state with a snapshot. An observer, which appends
@@ -55,7 +55,7 @@ pub(crate) enum StateMachineError {
     Damaged(#[from] Damaged),
 }
 
-/// An in-memory snapshot of the state machine at an entry.
+/// An in-memory snapshot of the state machine as of a Raft entry.
 #[derive(Clone, Debug)]
 pub(crate) struct MetadataSnapshot {
     pub(crate) mark: Mark,
@@ -64,7 +64,7 @@ pub(crate) struct MetadataSnapshot {
     pub(crate) last_contained: Timestamp,
 }
 
-/// The metadata log, and the state that its committed records add up to.
+/// The metadata log, and the state that results from replaying its committed records.
 pub(crate) struct MetadataStateMachine {
     dir: PathBuf,
     log: Arc<MetadataLog>,
@@ -72,7 +72,8 @@ pub(crate) struct MetadataStateMachine {
     /// The last applied entry, and the end of the log after it.
     mark: Mark,
     kraft_state: KraftState,
-    /// Offset of the VotersRecord; before the log's start if only a snapshot has it.
+    /// Offset of the latest VotersRecord, or the last offset of the snapshot that the voters were loaded from; -1 if
+    /// they have never been written to the log.
     voters_offset: Offset,
     /// Bytes appended since the latest snapshot.
     bytes_since_snapshot: u64,
@@ -89,7 +90,7 @@ pub(crate) struct MetadataStateMachine {
 /// The published state while a log inherited from Apache Kafka may have an uncommitted tail; see
 /// [`crate::foreign_log`].
 pub(crate) struct Unconfirmed {
-    /// The state that is committed for certain.
+    /// The image that is known to be committed: that of the latest local snapshot.
     pub(crate) confirmed: AppliedImage,
     /// True if the unconfirmed state is a snapshot from the leader. It replaces the local log once a later entry is
     /// committed.
@@ -143,7 +144,7 @@ impl MetadataStateMachine {
     }
 
     /// Marks a log inherited from Apache Kafka as committed, and completes a pending replacement of the local log. Call
-    /// it when a later Raft entry is committed. Returns true if it was unconfirmed.
+    /// it when a later Raft entry is committed. Returns true if the log was unconfirmed until now.
     pub(crate) fn confirm(&mut self, now: Timestamp) -> Result<bool, StateMachineError> {
         let Some(unconfirmed) = self.unconfirmed.take() else { return Ok(false) };
         if unconfirmed.replaces_log {
@@ -165,7 +166,7 @@ impl MetadataStateMachine {
     }
 
     /// Applies the next Raft entry without flushing the metadata log. The journal (openraft's log) keeps the entry
-    /// until that flush.
+    /// until the metadata log is flushed.
     pub(crate) fn apply(&mut self, entry: &crate::raft::Entry) -> Result<ApplyResult, StateMachineError> {
         let (after, result) = self.mark.position.after(entry);
         if let (ApplyResult::Appended(_), openraft::EntryPayload::Normal(proposal)) = (result, &entry.payload) {
@@ -217,7 +218,7 @@ impl MetadataStateMachine {
         AppliedImage { image, end: self.mark.position.end, epoch: self.mark.position.epoch }
     }
 
-    /// Returns the end of the published state.
+    /// Returns the end offset and epoch of the published image.
     pub(crate) fn published_position(&self) -> OffsetAndEpoch {
         self.unconfirmed.as_ref().map_or(self.mark.position, |unconfirmed| OffsetAndEpoch {
             end: unconfirmed.confirmed.end,
@@ -258,7 +259,7 @@ impl MetadataStateMachine {
         (self.bytes_since_snapshot, self.last_timestamp)
     }
 
-    /// Notes that a snapshot of the present state is being written.
+    /// Notes that a snapshot of the current state is being written.
     pub(crate) fn reset_bytes_since_snapshot(&mut self) {
         self.bytes_since_snapshot = 0;
     }
@@ -291,8 +292,8 @@ impl MetadataStateMachine {
         self.latest_snapshot.clone()
     }
 
-    /// Replaces the state with a newer snapshot. A crash in between leaves the old state or the new one: the snapshot
-    /// is complete on disk before the log is deleted.
+    /// Replaces the state with a newer snapshot. A crash partway through leaves the old state or the new one: the
+    /// snapshot is complete on disk before the log is deleted.
     pub(crate) fn install(&mut self, from: MetadataSnapshot, now: Timestamp) -> Result<(), StateMachineError> {
         let id = from.mark.position.id();
         if id > self.mark.position.id() {
@@ -325,7 +326,7 @@ impl MetadataStateMachine {
 }
 
 impl MetadataSnapshot {
-    /// Writes a snapshot file. Blocks on the disk.
+    /// Writes a snapshot file and returns its size in bytes. Blocks on the disk.
     fn write(&self, dir: &Path, now: Timestamp) -> io::Result<u64> {
         let (id, encoded) = (self.id(), self.encode()?);
         let count = encoded.len();
@@ -363,8 +364,8 @@ impl MetadataSnapshot {
     }
 }
 
-/// Writes a snapshot file unless it exists. An unconfirmed state gets a different file name. Blocks on the disk, but
-/// does not keep entries from being applied.
+/// Writes a snapshot file unless it exists, and returns its path. An unconfirmed state gets a different file name.
+/// Blocks on the disk, but does not keep entries from being applied.
 pub(crate) fn write_snapshot(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,

@@ -1,5 +1,5 @@
 //! The metadata on a node without the controller role: a copy of the metadata log, fetched from the active controller
-//! with Kafka's protocol and stored in the files of Kafka's brokers (`KafkaRaftClient` as an observer, KIP-595,
+//! with Kafka's protocol and stored in the same files as on a Kafka broker (`KafkaRaftClient` as an observer, KIP-595,
 //! KIP-630).
 
 mod fetcher;
@@ -78,9 +78,9 @@ pub struct ObserverConfig {
 
 /// A node's copy of the cluster's metadata.
 ///
-/// [`Observer::start`] loads the copy and starts to fetch; [`Observer::watch`] has the latest image,
+/// [`Observer::start`] loads the copy and starts to fetch; [`Observer::watch`] provides the latest image,
 /// [`Observer::watch_status`] the leader and the epoch. [`Observer::shutdown`] stops the observer gracefully; dropping
-/// the handle aborts it.
+/// the handle also stops it, but does not wait.
 pub struct Observer {
     status: watch::Receiver<Status>,
     publisher: Arc<ImagePublisher>,
@@ -146,8 +146,8 @@ impl Observer {
         self.history.clone()
     }
 
-    /// Returns the leader in the latest response, and the end of this copy. An observer is never active. The leader is
-    /// unknown before the first response, and after fetches have failed for a while.
+    /// Returns the leader in the latest response, and the end offset of the applied records. An observer is never
+    /// active. The leader is unknown before the first response, and after fetches have failed for a while.
     pub fn status(&self) -> Status {
         self.status.borrow().clone()
     }

@@ -26,7 +26,7 @@ impl ImagePublisher {
         Self { on_applied: Mutex::new(None), images: watch::Sender::new(first), status }
     }
 
-    /// Sets the listener. Returns the image that it starts with; later images are passed to it.
+    /// Sets the listener. Returns the image that it starts with; the listener is called only for later images.
     pub(crate) fn subscribe(&self, state_machine: &Mutex<MetadataStateMachine>, on_applied: OnApplied) -> AppliedImage {
         // The lock keeps entries from being applied meanwhile.
         let state_machine = state_machine.lock();

@@ -79,8 +79,8 @@ impl OffsetAndEpoch {
         SnapshotId { epoch: self.epoch, end: self.end }
     }
 
-    /// Returns the end of the log after an entry is applied here. This is the only rule for what is appended: the
-    /// entry's records must be of the term in which the entry was written, and start at the log's end.
+    /// Returns the log end and the result after applying `entry` to a log that ends at `self`. The entry's records are
+    /// appended if and only if they start at the log end and their epoch equals the entry's term.
     pub(crate) fn after(self, entry: &Entry) -> (Self, ApplyResult) {
         match &entry.payload {
             openraft::EntryPayload::Normal(proposal)

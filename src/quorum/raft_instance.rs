@@ -42,7 +42,7 @@ pub(crate) struct RaftInstance {
 }
 
 impl RaftInstance {
-    /// Starts openraft over a state machine and a journal that match.
+    /// Starts openraft on the shared state machine and a journal that has been reconciled with it.
     pub(crate) async fn start(shared: &Shared, journal: Journal) -> Result<Self, StartError> {
         let Shared { config, state_machine, peers, publisher, voters, restarts } = shared;
         let dir = config.dir.join(METADATA_DIR);

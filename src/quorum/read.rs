@@ -19,9 +19,9 @@ pub enum Fetched {
     /// The reader's log diverges. The reader must truncate to `end`, or to its own end offset for `epoch` if that is
     /// lower.
     Diverging {
-        /// The epoch.
+        /// The latest epoch in the leader's log that is not above the reader's last epoch.
         epoch: LeaderEpoch,
-        /// The epoch's end offset here.
+        /// The end offset of that epoch in the leader's log.
         end: Offset,
     },
     /// The requested records are only in a snapshot: fetch this one.
@@ -69,8 +69,8 @@ impl From<StateMachineError> for FetchError {
 }
 
 impl Quorum {
-    /// Reads committed batches from `from` on, of at most `max_bytes` but at least one. `last_epoch` is the epoch of
-    /// the reader's last record, 0 if it has none. Blocks on the disk.
+    /// Reads committed batches from `from` on, up to `max_bytes` in total; the first batch is returned whatever its
+    /// size. `last_epoch` is the epoch of the reader's last record, 0 if it has none. Blocks on the disk.
     pub fn fetch(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize) -> Result<MetadataFetch, FetchError> {
         let (log, earliest, latest, at) = {
             let state_machine = self.parts.state_machine.lock();

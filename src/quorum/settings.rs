@@ -29,7 +29,8 @@ pub struct QuorumConfig {
 /// Kafka's timeouts for elections. They are upper bounds: shorter timeouts are used where the network allows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElectionConfig {
-    /// `controller.quorum.fetch.timeout.ms`: time without a leader's message after which a voter starts an election.
+    /// `controller.quorum.fetch.timeout.ms`: time without a message from the leader after which a voter starts an
+    /// election.
     pub fetch_timeout_ms: u64,
     /// `controller.quorum.election.timeout.ms`: time that a candidate waits for votes.
     pub election_timeout_ms: u64,
@@ -51,9 +52,10 @@ impl ElectionConfig {
         (self.leader_timeout_ms(0) / 4).clamp(1, 100)
     }
 
-    /// Time without a leader's message after which a voter starts an election; `pause_ms` is the longest recent pause
-    /// between two of the leader's messages. By default this is at least eight heartbeats: a busy machine, a slow disk
-    /// or a lost packet must not cost a leader its role. A killed process is noticed sooner, by its broken connections.
+    /// Time without a message from the leader after which a voter starts an election; `pause_ms` is the longest recent
+    /// pause between two of the leader's messages. By default this is at least eight heartbeats: a busy machine, a slow
+    /// disk or a lost packet must not cost a leader its role. A killed process is noticed sooner, by its broken
+    /// connections.
     pub(crate) fn leader_timeout_ms(&self, pause_ms: u64) -> u64 {
         let least = self.fetch_timeout_ms.clamp(40, 800);
         pause_ms.saturating_mul(4).clamp(least, self.fetch_timeout_ms.max(least))

@@ -97,7 +97,7 @@ pub(crate) fn write(
     Ok(written)
 }
 
-/// Writes the content of a snapshot to a path, and flushes it.
+/// Writes the content of a snapshot to a path, and flushes it. Returns its size in bytes.
 pub(crate) fn write_file(
     path: &Path,
     epoch: LeaderEpoch,
@@ -154,7 +154,7 @@ pub(crate) struct Head {
     pub(crate) kraft_state: KraftState,
 }
 
-/// Reads a snapshot, and calls `each` with every metadata record, framed.
+/// Reads a snapshot, and calls `each` with the offset and encoded bytes of every metadata record.
 pub(crate) fn read(
     path: &Path,
     mut each: impl FnMut(Offset, &[u8]) -> Result<(), Damaged>,

@@ -50,11 +50,11 @@ pub enum StartError {
     /// A snapshot cannot be read.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// The log is damaged below its end.
+    /// The log is damaged, beyond a torn batch at its end.
     #[error("the metadata log is damaged: {0}")]
     Damaged(#[from] Damaged),
-    /// The log starts after offset 0, and no snapshot contains the records before.
-    #[error("the metadata log starts at offset {0}, and no snapshot contains the records before")]
+    /// The log starts after offset 0, and no snapshot contains the earlier records.
+    #[error("the metadata log starts at offset {0}, and no snapshot contains the earlier records")]
     NoSnapshot(Offset),
     /// This node is a controller, but not a voter.
     #[error("node {0} is not a voter of this quorum; the voters are {1:?}")]
@@ -146,7 +146,7 @@ pub(crate) struct Replayed {
 pub(crate) struct VoterSet {
     /// All voters, ordered by node id.
     pub(crate) ids: Vec<NodeId>,
-    /// The dynamic voters with their directories; empty if voters are static. This node's entry has its present
+    /// The dynamic voters with their directories; empty if voters are static. This node's entry has its current
     /// directory and endpoints.
     pub(crate) dynamic: Vec<Voter>,
 }
@@ -221,7 +221,8 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
     Ok((meta, metadata))
 }
 
-/// Matches the journal with the log: finds the entry at which the log ends, and truncates a partly written one.
+/// Reconciles the journal with the metadata log. Returns the journal, and the mark of the last entry whose records are
+/// all in the log. Truncates the records of a partly written entry from the log.
 ///
 /// If Apache Kafka has written to the log since (it has a newer epoch, or there is no journal), a new, unconfirmed
 /// journal starts at the log's end.
@@ -378,8 +379,8 @@ pub(crate) fn check_levels(image: &Image) -> Result<(), StartError> {
 }
 
 /// Reads the state in a snapshot, without the log after it; an empty state if there is none. From the bootstrap
-/// snapshot it takes the voters only: the records take effect once the first leader has written them to the log
-/// (KIP-1170).
+/// snapshot it takes the voters only: the bootstrap records take effect once the first leader has written them to the
+/// log (KIP-1170).
 pub(crate) fn replay_snapshot(dir: &Path, latest: Option<SnapshotId>) -> Result<Replayed, StartError> {
     let mut replayed = Replayed {
         image: Image::default(),

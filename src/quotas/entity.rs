@@ -1,6 +1,6 @@
 //! Quota entities, and the precedence of their quotas (`ClientQuotaManager.DefaultQuotaCallback`).
 
-/// A client as quotas see it.
+/// The identity by which a client's quota is looked up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Client<'a> {
     /// The name of its principal.

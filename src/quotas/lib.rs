@@ -4,7 +4,7 @@
 //! - [`ClientQuotas`] limits a rate, such as bytes per second (`ClientQuotaManager`). Call [`ClientQuotas::record`] for
 //!   each request, and throttle the client for the returned time.
 //! - [`PartitionChangeQuotas`] limits the creation and deletion of partitions (`ControllerMutationQuotaManager`).
-//! - [`Rate`] alone limits anything else, such as new connections.
+//! - [`Rate`] can be used directly to limit anything else, such as new connections.
 //!
 //! Limits are per node, not per cluster. All clients with the same [`MetricTags`] share one sensor: a quota for a user
 //! is shared by all clients of this user.

@@ -22,7 +22,7 @@ fn part(text: &str) -> EntityPart<'_> {
 
 #[test]
 fn the_most_specific_quota_counts() {
-    // User, client id, and the shared sensor, from the most specific quota on.
+    // User, client id, and the shared sensor, most specific quota first.
     let entities = [
         ("alice", "app", "alice/app"),
         ("alice", "<default>", "alice/app"),
@@ -67,7 +67,7 @@ fn a_burst_is_throttled_until_its_average_is_within_the_quota() {
         assert_eq!(quotas.record(app, 400.0, now), 0);
         now = now.plus_ms(1_000);
     }
-    // 10 * 400 + 2300 in 10.5 seconds are 600 per second: a fifth too much, so a fifth of 10.5 seconds.
+    // 10 * 400 + 2300 in 10.5 seconds is 600 per second: 20% over the quota, so throttle for 20% of 10.5 seconds.
     now = now.plus_ms(500);
     assert_eq!(quotas.record(app, 2_300.0, now), 2_100);
     assert_eq!(quotas.throttle_ms(app, now), 2_100);
@@ -115,7 +115,7 @@ fn clients_cannot_fill_the_memory_with_client_ids() {
         assert_eq!(throttle_ms, if id < MAX_SENSORS { 10_000 } else { 0 }, "{id}");
     }
     assert_eq!(quotas.sensors(), MAX_SENSORS);
-    // All of them are idle since the whole window.
+    // By now, all sensors have been idle for a whole window.
     assert_eq!(record(&mut quotas, MAX_SENSORS, Timestamp(11_000)), 10_000);
     assert_eq!(quotas.sensors(), 1);
 }
@@ -128,14 +128,15 @@ fn partitions_take_tokens() {
         quotas.take(client("alice", "app"), partitions, strictness, quota_of, Timestamp(ms))
     };
     use Strictness::{Permissive, Strict};
-    // 11 seconds of 2 tokens. A request may take more than there are, but not if some are owed already.
+    // The bucket holds 22 tokens (11 seconds at 2 per second). A request may overdraw it, unless it is already
+    // overdrawn.
     assert_eq!(take(20, Strict, 0), Ok(0));
     assert_eq!(take(10, Strict, 0), Ok(0));
     assert_eq!(take(1, Strict, 0), Err(4_000));
     assert_eq!(take(1, Strict, 3_000), Err(1_000));
     assert_eq!(take(1, Permissive, 3_000), Ok(1_500));
     assert_eq!(take(1, Strict, 4_500), Ok(0));
-    // Never more tokens than those of the whole window.
+    // The bucket never holds more than one window's worth of tokens.
     assert_eq!(take(23, Strict, 1_000_000), Ok(0));
     assert_eq!(take(1, Strict, 1_000_000), Err(500));
 }

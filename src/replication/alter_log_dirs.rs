@@ -3,7 +3,7 @@
 //! The replica is copied into a future log in the target directory, which then replaces the current log. Drive a move
 //! as follows:
 //!
-//! 1. Call [`next_step`] with both logs and carry out the returned [`FutureLogStep`], again and again.
+//! 1. Call [`next_step`] with both logs and carry out the returned [`FutureLogStep`], in a loop.
 //! 2. At [`FutureLogStep::UpToDate`], call [`Promotion::next`] with the directory that the metadata assigns to the
 //!    replica, and carry out the returned [`PromotionStep`].
 //! 3. Before [`PromotionStep::Replace`], block appends and repeat step 1 for the last records. Assign the epoch of
@@ -72,7 +72,7 @@ pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep
 pub enum AssignedDirectory {
     /// The metadata version has no directories (before KIP-858).
     Unsupported,
-    /// This directory, or none.
+    /// The assigned directory; `None` if the metadata assigns none.
     Directory(Option<DirectoryId>),
 }
 
@@ -121,8 +121,8 @@ impl Promotion {
         }
     }
 
-    /// Returns the directory that the controller should assign to the replica: the target, once it was reported. The
-    /// replica is still in the current directory then.
+    /// Returns the directory that the controller should assign to the replica: the target once
+    /// [`PromotionStep::Assign`] was returned, even though the logs are not swapped yet; `None` before that.
     pub fn directory(&self) -> Option<DirectoryId> {
         self.assigned.then_some(self.target)
     }

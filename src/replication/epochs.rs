@@ -25,7 +25,7 @@ pub enum CheckpointError {
     /// The second line does not match the number of entries.
     #[error("the checkpoint has {found} entries, expected {expected}")]
     Count {
-        /// The number in the file.
+        /// The number of entries that the file declares.
         expected: i64,
         /// The actual number.
         found: usize,
@@ -33,8 +33,8 @@ pub enum CheckpointError {
 }
 
 impl EpochCache {
-    /// Adds `epoch`, which starts at `start`. Removes entries that contradict it: higher epochs, and later start
-    /// offsets. Ignores negative values.
+    /// Adds `epoch`, which starts at `start`. Removes entries that contradict it: those with an equal or higher epoch
+    /// or start offset. Ignores negative values.
     pub fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         if epoch.0 < 0 || start.0 < 0 {
             return false;
@@ -57,7 +57,7 @@ impl EpochCache {
         self.starts.last_key_value().map(|(e, o)| (*e, *o))
     }
 
-    /// Returns the latest epoch, or `None` for a log that never had a batch.
+    /// Returns the latest epoch, or `None` if the cache is empty.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.latest().map(|(epoch, _)| epoch)
     }
@@ -98,7 +98,7 @@ impl EpochCache {
         self.starts.iter().take_while(|(_, start)| **start <= offset).last().map(|(epoch, _)| *epoch)
     }
 
-    /// Removes epochs that end below the new log start offset. The epoch that contains it now starts there.
+    /// Removes epochs that end below the new log start offset. The epoch that contains `start` now starts at `start`.
     pub fn truncate_from_start(&mut self, start: Offset) -> bool {
         let mut spanning = None;
         let mut changed = false;

@@ -48,7 +48,7 @@ pub struct PartitionKey {
     pub partition: PartitionIndex,
 }
 
-/// The fetch of one partition (`FetchRequest.PartitionData`).
+/// The fetch parameters of one partition (`FetchRequest.PartitionData`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionPartition {
     /// The first offset to fetch.
@@ -117,7 +117,7 @@ impl FetchContext {
 /// The parts of a partition's response that decide whether an incremental response must contain it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionStatus {
-    /// True if it has records.
+    /// True if records are returned for the partition.
     pub has_records: bool,
     /// The high watermark.
     pub high_watermark: Offset,
@@ -125,9 +125,9 @@ pub struct PartitionStatus {
     pub log_start_offset: Offset,
     /// The error.
     pub error: ErrorCode,
-    /// True if it names a preferred read replica (KIP-392).
+    /// True if the response names a preferred read replica (KIP-392).
     pub preferred_replica: bool,
-    /// True if it has a diverging epoch (KIP-595).
+    /// True if the response reports a diverging epoch (KIP-595).
     pub diverging: bool,
 }
 
@@ -190,7 +190,7 @@ impl FetchSessions {
         self.cache.lock().partitions
     }
 
-    /// Returns the number of sessions that were evicted for others.
+    /// Returns the number of sessions that were evicted to make room for new ones.
     pub fn evictions(&self) -> u64 {
         self.cache.lock().evictions
     }

@@ -1,8 +1,8 @@
 //! The follower's side of replication (`AbstractFetcherThread`, KIP-101, KIP-595): what to fetch from a leader, and
 //! whether to append, truncate or wait after each response.
 //!
-//! [`Fetcher`] has all partitions that are fetched from one leader, and a [`Follower`] for each of them. Neither owns a
-//! log or a connection. Drive them as follows:
+//! [`Fetcher`] tracks all partitions that are fetched from one leader, and a [`Follower`] for each of them. Neither
+//! owns a log or a connection. Drive them as follows:
 //!
 //! 1. [`Fetcher::add`] starts a partition in a leader epoch. Carry out the returned [`FollowerStep`].
 //! 2. Send the result of [`Fetcher::request`] to the leader. `None` means that no partition is ready: wait until
@@ -41,8 +41,8 @@ pub trait LogView {
     fn high_watermark(&self) -> Offset;
     /// Returns the leader epoch of the newest entry in the epoch cache.
     fn latest_epoch(&self) -> Option<LeaderEpoch>;
-    /// Returns the end offset of `epoch`, or of the largest known epoch below it, with the epoch that it belongs to.
-    /// Returns -1 for both if neither is known.
+    /// Returns the largest known epoch up to `epoch`, and its end offset. Returns -1 for both if `epoch` is above the
+    /// latest epoch, or the log has no epochs.
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset);
 }
 
@@ -51,7 +51,8 @@ pub trait LogView {
 pub enum PartitionResponse {
     /// Records from the fetch offset on, or none.
     Records,
-    /// The logs diverge: the leader's log ends the follower's last fetched epoch earlier, or does not have it.
+    /// The logs diverge: in the leader's log, the follower's last fetched epoch ends below the fetch offset, or does
+    /// not exist.
     Diverging {
         /// The largest epoch of the leader that is not above the follower's last fetched epoch.
         epoch: LeaderEpoch,
@@ -75,7 +76,7 @@ pub enum FollowerStep {
     StartAt(Offset),
     /// Fetch the leader's log start and end offsets, then call [`Follower::on_leader_offsets`].
     ListOffsets,
-    /// Nothing now. The partition is in a later fetch.
+    /// Do nothing: a later fetch will include the partition.
     Wait,
     /// Stop fetching until the metadata has a new leader epoch.
     Stop,
@@ -172,7 +173,7 @@ impl Follower {
         self.in_sync
     }
 
-    /// Returns true if the partition can be in a fetch at `now`.
+    /// Returns true if the partition can be included in a fetch at `now`.
     pub fn is_ready(&self, now: Timestamp) -> bool {
         match self.state {
             FetchState::Fetching => true,
@@ -223,8 +224,8 @@ impl Follower {
         }
     }
 
-    /// Continues after the fetched records were appended. `end` is the new log end offset, `epoch` the leader epoch of
-    /// the last record, and `high_watermark` the leader's.
+    /// Advances the fetch offset after the fetched records were appended. `end` is the new log end offset, `epoch` the
+    /// leader epoch of the last record, and `high_watermark` the leader's.
     pub fn appended(&mut self, end: Offset, epoch: Option<LeaderEpoch>, high_watermark: Offset) {
         self.errors = 0;
         self.fetch_offset = end;
@@ -232,7 +233,8 @@ impl Follower {
         self.last_epoch = epoch.or(self.last_epoch);
     }
 
-    /// Continues after the log was truncated to `end`. The leader checks for a divergence again at the next fetch.
+    /// Resumes fetching after the log was truncated to `end`. The leader checks for a divergence again at the next
+    /// fetch.
     pub fn truncated(&mut self, end: Offset, epoch: Option<LeaderEpoch>) {
         (self.fetch_offset, self.last_epoch) = (end, epoch);
         self.state = self.resume_at.take().map_or(FetchState::Fetching, FetchState::Delayed);
@@ -244,7 +246,7 @@ impl Follower {
         FollowerStep::Wait
     }
 
-    /// Delays the next fetch after an error: the records could not be appended, or the leader not reached.
+    /// Delays the next fetch after an error: the records could not be appended, or the leader was unreachable.
     pub fn failed(&mut self, backoff: Backoff) -> FollowerStep {
         self.errors = self.errors.saturating_add(1);
         self.wait(backoff.until(self.errors))
@@ -253,8 +255,8 @@ impl Follower {
     /// Handles an out-of-range fetch offset, given the leader's log `start` and `end` offsets
     /// (`fetchOffsetAndTruncate`).
     ///
-    /// A longer log is truncated to the leader's end: an unclean election has taken place. One that ends below the
-    /// leader's log start offset restarts there.
+    /// A log that is longer than the leader's, after an unclean election, is truncated to `end`. A log that ends below
+    /// the leader's log start offset restarts there.
     pub fn on_leader_offsets(&mut self, start: Offset, end: Offset, log: &impl LogView) -> FollowerStep {
         if end < log.end() {
             FollowerStep::Truncate(end)

@@ -5,7 +5,7 @@
 //! 1. Create it with [`Leader::new`] when this broker becomes leader, with the log end offset at that time.
 //! 2. Call [`Leader::on_appended`] after each append, [`Leader::on_follower_fetch`] for each fetch of a follower, and
 //!    [`Leader::on_metadata`], [`Leader::on_brokers_changed`] and [`Leader::on_config`] when these change.
-//! 3. Call [`Leader::on_tick`] at least twice in `replica.lag.time.max.ms`, so that lagging followers leave the ISR.
+//! 3. Call [`Leader::on_tick`] at least twice per `replica.lag.time.max.ms`, so that lagging followers leave the ISR.
 //! 4. Each of these returns [`LeaderEffects`]. Publish the new high watermark, and send the ISR change to the controller
 //!    (AlterPartition).
 //! 5. Pass the result to [`Leader::on_isr_change_result`]. One ISR change is in flight at a time.
@@ -43,7 +43,7 @@ pub struct PartitionLeadership {
     pub isr: Vec<NodeId>,
 }
 
-/// Broker registrations from the metadata, which decide who may join an ISR.
+/// Broker registrations from the metadata, which decide which replicas may join an ISR.
 pub trait BrokerView {
     /// Returns the epoch of a broker's registration, if it is neither fenced nor in controlled shutdown.
     fn active(&self, broker: NodeId) -> Option<BrokerEpoch>;
@@ -67,7 +67,7 @@ pub struct LeaderEffects {
 
 /// One partition, led by this broker.
 ///
-/// Times are milliseconds of any monotonic clock.
+/// All `now` arguments must come from the same monotonic clock.
 #[derive(Clone, Debug)]
 pub struct Leader {
     broker_id: NodeId,
@@ -205,8 +205,8 @@ impl Leader {
         Ok(LeaderEffects { isr_change, start_moved, ..raised })
     }
 
-    /// Removes followers from the ISR that have not caught up for `replica.lag.time.max.ms`. Followers outside the ISR
-    /// that lag as long no longer hold back the high watermark.
+    /// Proposes to remove followers from the ISR that have not caught up for `replica.lag.time.max.ms`. Followers
+    /// outside the ISR that have lagged for that long stop holding back the high watermark.
     pub fn on_tick(&mut self, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
         let isr_change = self.shrink(now, brokers);
         LeaderEffects { isr_change, ..self.advance_high_watermark(now, brokers) }

@@ -5,15 +5,15 @@
 //!
 //! - [`validate`] checks and converts batches before an append (`LogValidator`). Call [`validate::validate`] with the
 //!   topic's [`validate::Rules`], then append the returned bytes.
-//! - [`producers`] has the producer state of a log (`ProducerStateManager`): sequence numbers, producer epochs, open
+//! - [`producers`] holds the producer state of a log (`ProducerStateManager`): sequence numbers, producer epochs, open
 //!   transactions. Call `check` before each append and `append` after it.
 //! - [`verification_queue`] collects transactions that are to be verified with their coordinators (KIP-890).
-//! - [`epochs`] has the leader epochs of a log and their start offsets (`LeaderEpochFileCache`).
-//! - [`leader`] has the leader's view of a partition (`Partition`): follower progress, high watermark, ISR. Each event
+//! - [`epochs`] tracks the leader epochs of a log and their start offsets (`LeaderEpochFileCache`).
+//! - [`leader`] is the leader's view of a partition (`Partition`): follower progress, high watermark, ISR. Each event
 //!   returns the new high watermark and the ISR change to send, if any.
-//! - [`follower`] has the follower's side of replication (`AbstractFetcherThread`): the next fetch request for a
+//! - [`follower`] is the follower's side of replication (`AbstractFetcherThread`): the next fetch request for a
 //!   leader, and what to do with each partition of the response.
-//! - [`fetch_sessions`] has the broker's side of incremental fetch sessions (KIP-227, `FetchManager`).
+//! - [`fetch_sessions`] is the broker's side of incremental fetch sessions (KIP-227, `FetchManager`).
 //! - [`throttle`] measures replication traffic against its quota (KIP-73, `ReplicationQuotaManager`).
 //! - [`alter_log_dirs`] lets a future log catch up with the current one, and decides when to promote it (KIP-113,
 //!   `ReplicaAlterLogDirsThread`).

@@ -51,7 +51,7 @@ pub enum BatchCheck {
     Duplicate(BatchMetadata),
 }
 
-/// A batch that its producer may not append now.
+/// The reason why a producer's batch is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
     /// The producer epoch is older than the latest one: the producer is fenced.
@@ -86,7 +86,7 @@ pub enum ProducerError {
         /// The producer id.
         id: ProducerId,
     },
-    /// A marker of a transaction coordinator that was fenced.
+    /// A marker from a fenced transaction coordinator.
     #[error(
         "the marker of producer {id} has coordinator epoch {epoch}, which is older than the current epoch {current}"
     )]
@@ -157,8 +157,9 @@ impl Producers {
         }
         match entry {
             Some(entry) => entry.check(batch, origin)?,
-            // Require sequence 0 on a partition that never had a record, where no producer state can have expired. Any
-            // other batch has overtaken an earlier one in flight, which could never follow it (KAFKA-15591).
+            // Require sequence 0 on a partition that never had a record, where no producer state can have expired. A
+            // higher sequence means that the batch overtook an earlier one, whose retries would fail forever if this
+            // one were accepted (KAFKA-15591).
             None if origin == AppendOrigin::Client
                 && self.end_offset == Offset(0)
                 && batch.base_sequence != Sequence(0) =>
@@ -193,7 +194,7 @@ impl Producers {
             self.verifications.remove(&id);
         }
         if batch.is_control {
-            // Compaction leaves a control batch without a marker when it removes the transaction.
+            // Ignore a control batch without a marker, such as one that compaction has emptied.
             let marker = batch.marker?;
             let entry = self.producers.entry(id).or_default();
             let ended = entry.end_transaction(batch.producer_epoch, &marker)?;
@@ -220,7 +221,7 @@ impl Producers {
     }
 
     /// Returns the first offset that a read_committed consumer may not pass: the start of a transaction that is open,
-    /// or whose marker is not replicated yet. With `None` the last stable offset is the high watermark.
+    /// or whose marker is not replicated yet. `None` means that the last stable offset is the high watermark.
     pub fn first_unstable_offset(&self) -> Option<Offset> {
         let open = self.ongoing.keys().next();
         let ended = self.unreplicated.keys().next();
@@ -243,7 +244,7 @@ impl Producers {
         self.end_offset = self.end_offset.max(start);
     }
 
-    /// Removes producers that appended nothing for `expiration_ms` (`producer.id.expiration.ms`) and have no open
+    /// Removes producers that have been idle for `expiration_ms` (`producer.id.expiration.ms`) and have no open
     /// transaction. Returns how many.
     pub fn expire(&mut self, now: Timestamp, expiration_ms: i64) -> usize {
         self.verifications.retain(|_, verification| !verification.is_expired(now, expiration_ms));
@@ -257,7 +258,7 @@ impl Producers {
         self.end_offset
     }
 
-    /// Advances the end offset past batches without a producer id, which need not be applied.
+    /// Sets the end offset without applying any batches, for example before a snapshot is taken.
     pub fn set_end_offset(&mut self, end: Offset) {
         self.end_offset = end;
     }

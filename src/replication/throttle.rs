@@ -17,7 +17,7 @@ use model::{NodeId, PartitionIndex, Timestamp};
 /// [`Throttle::is_exceeded`] before the next one.
 #[derive(Debug)]
 pub struct Throttle {
-    /// Bytes per second.
+    /// The quota in bytes per second; `i64::MAX` is unlimited.
     bound: i64,
     /// `replication.quota.window.num`.
     samples_max: i64,
@@ -114,10 +114,10 @@ impl Throttle {
 /// The throttled replicas of a topic on one broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Throttled {
-    /// None.
+    /// No replicas.
     #[default]
     Nothing,
-    /// All, including those of future partitions.
+    /// All replicas, including those of partitions that are added later.
     All,
     /// The replicas of these partitions.
     Partitions(BTreeSet<i32>),

@@ -43,12 +43,12 @@ pub enum TargetCompression {
     },
 }
 
-/// The requirements of a log, from its topic configuration.
+/// The validation rules for an append, mostly from the topic configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// `compression.type`.
     pub compression: TargetCompression,
-    /// True if `cleanup.policy` contains `compact`. Records must have keys then.
+    /// True if `cleanup.policy` contains `compact`. If so, records must have keys.
     pub compacted: bool,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
@@ -87,8 +87,7 @@ impl Default for Rules {
     }
 }
 
-/// Batches that may be appended. Base offsets and leader epochs are written later (`model::batch::patch`), unless the
-/// origin keeps them.
+/// Batches that may be appended. Base offsets and leader epochs are assigned by the log, unless the origin keeps them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validated {
     /// The bytes to append: the original ones, or rebuilt ones where Kafka rebuilds. Whole batches only.
@@ -99,7 +98,7 @@ pub struct Validated {
     pub offsets: i64,
     /// The largest timestamp of all records, or -1.
     pub max_timestamp: Timestamp,
-    /// The broker's time with LogAppendTime, else -1. It is in the Produce response.
+    /// The broker's time with LogAppendTime, else -1. Returned in the Produce response.
     pub append_time: Timestamp,
     /// The source of the append.
     pub origin: AppendOrigin,
@@ -125,7 +124,7 @@ impl ValidationError {
         Self { code, message: message.into(), record_errors: Vec::new() }
     }
 
-    /// Returns the `error_message` of the Produce response: null unless it has record errors (`ReplicaManager`).
+    /// Returns the `error_message` of the Produce response: `None` unless there are record errors (`ReplicaManager`).
     pub fn client_message(&self) -> Option<&str> {
         (!self.record_errors.is_empty()).then_some(self.message.as_str())
     }

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transactional_id_waits_once() {
+    fn a_transactional_id_is_queued_at_most_once() {
         let mut queue = VerificationQueue::default();
         assert_eq!(add(&mut queue, "a", 3, 1), None);
         assert_eq!(add(&mut queue, "a", 3, 2), Some((1, ErrorCode::NetworkException)), "the client sends again");

@@ -6,8 +6,8 @@ use wire::{EncodedResponse, ServeResult};
 
 use crate::FileSlice;
 
-/// Limit for the entries of all requests that are decoded and handled at a time, over all connections: as many as the
-/// largest request may have.
+/// The maximum total number of entries (array elements, such as topics and partitions) in the large requests in flight,
+/// across all connections. Equal to the limit for a single request.
 const MAX_ENTRIES: u32 = wire::guard::MAX_ENTRIES as u32;
 /// Requests with at most this many entries need no permit.
 const MAX_FREE_ENTRIES: usize = 1_000;
@@ -24,7 +24,7 @@ impl Default for Admission {
 }
 
 impl Admission {
-    /// Runs the work on a request once permits for its entries are free; on a separate thread if the request is long.
+    /// Runs a request's handler once there are permits for its entries. Long-running requests get a separate thread.
     pub async fn run(
         &self,
         api: ApiKey,

@@ -8,7 +8,7 @@ use wire::{Api, Context};
 
 use crate::text::text;
 
-/// The APIs of a listener, and the metadata that has the finalized features.
+/// The APIs of a listener, and the metadata that contains the finalized features.
 pub struct ListenerApis<'a> {
     /// The listener's APIs.
     pub apis: &'a [Api],
@@ -16,7 +16,7 @@ pub struct ListenerApis<'a> {
     pub image: &'a Image,
     /// Offset of the last metadata record in the image.
     pub offset: i64,
-    /// The quorum is dynamic: `kraft.version` is 1.
+    /// True if the quorum is dynamic: `kraft.version` is 1.
     pub has_dynamic_voters: bool,
 }
 
@@ -48,8 +48,8 @@ pub fn api_versions_response(
                 .with_min_version(feature.min)
                 .with_max_version(feature.max)
         });
-    // `kraft.version` is a record of the quorum, not of the image. It is 1 if and only if `controller.quorum.voters` is
-    // not set.
+    // `kraft.version` is tracked by the quorum, not by the metadata image. It is 1 if and only if
+    // `controller.quorum.voters` is not set.
     let kraft = listener_apis.has_dynamic_voters.then_some(("kraft.version", 1));
     let finalized = listener_apis.image.features.iter().map(|(name, level)| (name.as_ref(), *level));
     let finalized = finalized.chain(kraft).map(|(name, level): (&str, i16)| {

@@ -1,8 +1,9 @@
 //! SASL authentication on a connection (`SaslServerAuthenticator`; KIP-43, KIP-152, KIP-368).
 //!
 //! The client chooses a mechanism with SaslHandshake. Then it sends the tokens of the mechanism: in SaslAuthenticate
-//! requests, or as frames without a header after version 0 of the handshake. Only ApiVersions may come before. A session
-//! that expires can be renewed by another authentication; otherwise its next request closes the connection.
+//! requests, or as frames without a header after version 0 of the handshake. Only ApiVersions may precede the
+//! handshake. A session that expires can be renewed by another authentication; otherwise its next request closes the
+//! connection.
 
 use std::sync::Arc;
 
@@ -46,7 +47,7 @@ enum Step {
     Tokens {
         mechanism: Mechanism,
         exchange: Exchange,
-        /// Tokens are in SaslAuthenticate requests.
+        /// True if tokens arrive in SaslAuthenticate requests, false if they arrive as raw frames.
         in_requests: bool,
     },
     Complete,
@@ -69,9 +70,9 @@ enum Received {
 struct Authenticated {
     mechanism: Mechanism,
     user: AuthenticatedUser,
-    /// The time of this authentication, unless it was the first one.
+    /// The time of the last re-authentication; `None` after the initial authentication.
     reauthenticated: Option<Instant>,
-    /// The end of the session, unless the client authenticates again.
+    /// The time at which the session expires unless the client re-authenticates; `None` if it never expires.
     expires: Option<Instant>,
 }
 
@@ -86,7 +87,7 @@ impl Authenticator {
         Self { verifier: ClientVerifier { listener, store }, state }
     }
 
-    /// Returns the size limit in bytes of the next request, until the client is authenticated.
+    /// Returns the size limit in bytes of the next request; `None` once the client is authenticated.
     pub(crate) fn request_max_bytes(&self) -> Option<i32> {
         let is_complete = matches!(self.state.lock().step, Step::Complete);
         (!is_complete).then_some(self.verifier.listener.max_receive_size)
@@ -146,8 +147,8 @@ impl Authenticator {
         }
     }
 
-    /// Evaluates a token. Returns the next one for the client, and the lifetime of the session in milliseconds; 0 if it
-    /// never expires.
+    /// Evaluates a token. Returns the token to send back, and the session lifetime in milliseconds, which is 0 if the
+    /// session never expires or the exchange is not complete.
     async fn evaluate(&self, token: &[u8]) -> Result<(Vec<u8>, i64), String> {
         // Taking the step out of the state is safe: the connection handles no other request meanwhile.
         let step = std::mem::replace(&mut self.state.lock().step, Step::Failed);
@@ -175,7 +176,7 @@ impl Authenticator {
         }
     }
 
-    /// Returns a response that is sent after a delay, so that passwords cannot be tried quickly.
+    /// Returns a response that is sent after a delay, to slow down password guessing.
     fn delayed<T: Send + 'static>(&self, response: T) -> HandlerResponse<T, FileSlice> {
         let delay = self.verifier.listener.failure_delay;
         HandlerResponse::Later(Box::pin(async move {
@@ -186,7 +187,7 @@ impl Authenticator {
 }
 
 impl State {
-    /// Classifies the next frame, whose first two bytes are this API key.
+    /// Classifies the next frame by its API key. A SaslHandshake starts a re-authentication, if that is allowed now.
     fn classify(&mut self, api: Option<ApiKey>) -> Received {
         if api == Some(ApiKey::SaslHandshake) && self.may_authenticate_again() {
             self.step = Step::Handshake;
@@ -201,7 +202,8 @@ impl State {
         }
     }
 
-    /// Ends a successful authentication. Returns the lifetime of the session in milliseconds; 0 if it never expires.
+    /// Completes a successful authentication. Returns the lifetime of the session in milliseconds; 0 if it never
+    /// expires.
     fn complete(
         &mut self,
         mechanism: Mechanism,
@@ -298,12 +300,13 @@ impl Handle<SaslAuthenticateRequest> for Authenticator {
     }
 }
 
-/// Responds to SaslHandshake of a client that is authenticated, or need not be (`KafkaApis.handleSaslHandshakeRequest`).
+/// Responds to SaslHandshake on a connection that is already authenticated or does not use SASL
+/// (`KafkaApis.handleSaslHandshakeRequest`).
 pub fn unexpected_handshake() -> SaslHandshakeResponse {
     SaslHandshakeResponse::default().with_error_code(ErrorCode::IllegalSaslState.code())
 }
 
-/// Responds to SaslAuthenticate of a client that is authenticated, or need not be.
+/// Responds to SaslAuthenticate on a connection that is already authenticated or does not use SASL.
 pub fn unexpected_authenticate() -> SaslAuthenticateResponse {
     let message = "SaslAuthenticate request received after successful authentication";
     let response = SaslAuthenticateResponse::default().with_error_code(ErrorCode::IllegalSaslState.code());

@@ -12,13 +12,13 @@ use security::{Authorizer, Client, Rule};
 use tracing::{Level, debug, enabled, info, trace};
 use wire::{Context, Session};
 
-/// The only authorizer, as Apache Kafka names it.
+/// Apache Kafka's class name for the only supported authorizer.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// Returns the authorizer of `authorizer.class.name`; `None` if it is not set, so that all clients may do everything.
 ///
 /// # Errors
-/// Another class is set, or a value is invalid; with a message.
+/// A message, if the class is not supported or `super.users` is invalid.
 pub fn authorizer(config: &NodeConfig) -> Result<Option<Arc<Authorizer>>, String> {
     match config.server.authorizer_class_name.trim() {
         "" => Ok(None),
@@ -33,7 +33,7 @@ pub fn authorizer(config: &NodeConfig) -> Result<Option<Arc<Authorizer>>, String
     }
 }
 
-/// The rights of the client of one request. Clones are cheap.
+/// The permissions of the client that sent a request. Clones are cheap.
 #[derive(Clone)]
 pub struct Authorization(Option<Arc<Rights>>);
 
@@ -63,7 +63,7 @@ impl Authorization {
         Self::of_session(authorizer, image, context.session(), context.key())
     }
 
-    /// As [`Self::new`], for a request without a [`Context`]. `request` is its name in the audit log.
+    /// As [`Self::new`], for a request without a [`Context`]. `request` is the API named in the audit log.
     pub fn of_session(authorizer: Option<&Arc<Authorizer>>, image: &Image, session: &Session, request: ApiKey) -> Self {
         Self(authorizer.filter(|_| !session.is_own).map(|authorizer| {
             Arc::new(Rights {
@@ -76,7 +76,7 @@ impl Authorization {
         }))
     }
 
-    /// Returns true if an authorizer decides. If not, all operations are allowed.
+    /// Returns true if an authorizer applies to this request. If not, all operations are allowed.
     pub fn is_restricted(&self) -> bool {
         self.0.is_some()
     }
@@ -118,10 +118,11 @@ impl Authorization {
         Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, message))
     }
 
-    /// Authorizes an operation on the configurations of a resource. Unknown resource types get a separate error.
+    /// Authorizes an operation on the configurations of a resource. Unknown resource types pass this check; the caller
+    /// must reject them.
     ///
     /// # Errors
-    /// The error of the resource's type, with Kafka's message.
+    /// The authorization error for the resource's type, with Kafka's message.
     pub fn check_configs(&self, operation: AclOperation, kind: ConfigResourceType, name: &str) -> Result<(), ApiError> {
         let (is_authorized, code, message) = match kind {
             ConfigResourceType::TOPIC => {
@@ -144,13 +145,13 @@ impl Authorization {
         self.decide(operation, ResourceType::Cluster, CLUSTER, Audit::Alternative)
     }
 
-    /// Returns true if a list may include the resource.
+    /// As [`Self::allows`], for filtering what a response lists. A denial is logged at trace level only.
     pub fn lists(&self, operation: AclOperation, resource_type: ResourceType, name: &str) -> bool {
         self.decide(operation, resource_type, name, Audit::Alternative)
     }
 
-    /// Returns the topics of a request on which `operation` is denied. Duplicate names are left out: they get a
-    /// separate error.
+    /// Returns the topics of a request on which `operation` is denied. Names that occur more than once are not checked;
+    /// the caller must reject them as duplicates.
     pub fn denied_topics<'a>(&self, operation: AclOperation, names: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
         if !self.is_restricted() {
             return BTreeSet::new();
@@ -170,7 +171,7 @@ impl Authorization {
         })
     }
 
-    /// Returns the operations that the client may do with a resource, as bits (KIP-430).
+    /// Returns the operations that the client may perform on a resource, as a bit field (KIP-430).
     pub fn operations(&self, resource_type: ResourceType, name: &str) -> i32 {
         let allowed = resource_type
             .operations()

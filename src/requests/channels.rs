@@ -1,4 +1,4 @@
-//! How a node connects to others: with TLS, SASL, both or neither (`ChannelBuilders.clientChannelBuilder`).
+//! TLS and SASL settings for connections to other nodes (`ChannelBuilders.clientChannelBuilder`).
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use tls::{ClientTls, SharedConfig};
 use crate::sasl_listener::{SaslListener, kerberos_login, login_module};
 use crate::token_login::token_login;
 
-/// Returns the builder of this node's connections to the inter-broker listener of others.
+/// Returns the builder of this node's connections to the inter-broker listener of other brokers.
 ///
 /// # Errors
 /// The TLS configuration is invalid; the SASL mechanism is not supported, or its `sasl.jaas.config` is missing or
@@ -30,10 +30,10 @@ pub fn controller_channel(config: &SharedConfig) -> Result<ChannelBuilder, Strin
     }
 }
 
-/// The listener of a broker to which users of its console log in.
+/// The broker listener that the console connects to on behalf of its users.
 #[derive(Clone, Debug)]
 pub struct UserListener {
-    /// Its address for clients, as `HOST:PORT`.
+    /// The listener's advertised address, as `HOST:PORT`.
     pub address: String,
     tls: Option<ClientTls>,
     /// The mechanisms that take a password; empty if the listener needs no login.

@@ -16,11 +16,11 @@ use crate::{CredentialStore, FileSlice, SaslListener};
 
 /// State of one connection.
 pub struct Connection {
-    /// The session of its client, shared with the contexts of its requests.
+    /// The client's session, shared with the context of each request.
     session: Arc<Session>,
     /// Address and listener of the client.
     pub peer: PeerInfo,
-    /// The histograms for the times of the last request, if they are measured.
+    /// The latency histograms in which the last request is recorded; `None` if it is not measured.
     pub request_times: Option<Arc<RequestTimes>>,
     /// The authentication of the client, on listeners with SASL.
     authenticator: Option<Box<Authenticator>>,
@@ -29,7 +29,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// State of a new connection. `store` is called on listeners with SASL.
+    /// Creates the state of a new connection. `store` is called only on SASL listeners.
     pub fn new(peer: PeerInfo, config: &NodeConfig, store: impl FnOnce() -> Arc<dyn CredentialStore>) -> Self {
         let protocol = config.listeners.protocol(&peer.listener);
         let mut session = Session::new(peer.peer.ip(), peer.listener.clone(), protocol);
@@ -69,17 +69,18 @@ impl Connection {
         Some(outcome)
     }
 
-    /// Returns the size limit in bytes of the next request, which is lower until the client is authenticated.
+    /// Returns the size limit in bytes of the next request during SASL authentication; `None` if the normal limit
+    /// applies.
     pub fn request_max_bytes(&self) -> Option<i32> {
         self.authenticator.as_ref()?.request_max_bytes()
     }
 
-    /// Returns the session of its client.
+    /// Returns the client's session.
     pub fn session(&self) -> &Session {
         &self.session
     }
 
-    /// Decodes a request's header; `None` closes the connection.
+    /// Decodes a request's header. Returns `None` if it is invalid; the caller must then close the connection.
     pub fn decode_header(&self, apis: &[Api], frame: &mut Bytes) -> Option<Context> {
         match Header::decode(apis, frame) {
             Ok(header) => Some(Context::new(header, self.session.clone())),

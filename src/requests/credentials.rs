@@ -12,15 +12,15 @@ use tracing::info;
 use crate::sasl_listener::TokenRules;
 use crate::{DelegationTokens, JsonWebKeys, SaslListener};
 
-/// The node whose clients authenticate.
+/// Access to the credentials against which a node authenticates its clients.
 pub trait CredentialStore: Send + Sync {
-    /// Returns the metadata, which has the SCRAM credentials and the delegation tokens.
+    /// Returns the metadata, which contains the SCRAM credentials and the delegation tokens.
     fn metadata(&self) -> Image;
 
     /// Returns the secrets of delegation tokens.
     fn delegation_tokens(&self) -> &DelegationTokens;
 
-    /// Returns the keys that sign OAUTHBEARER tokens.
+    /// Returns the keys that verify OAUTHBEARER tokens.
     fn json_web_keys(&self) -> &JsonWebKeys;
 }
 
@@ -68,7 +68,7 @@ impl ClientVerifier {
                     Ok(Evaluation::Complete { token: Vec::new(), user: AuthenticatedUser::new(user) })
                 }
                 Err(reason) => {
-                    info!(%reason, "a Kerberos login is rejected");
+                    info!(%reason, "rejected a Kerberos login");
                     Err(SaslError::InvalidCredentials)
                 }
             },
@@ -128,6 +128,6 @@ impl Credentials for ClientVerifier {
             None => Err(TokenRejection::new("OAUTHBEARER is not enabled")),
         };
         // Log the reason here: it is not sent to the client.
-        result.inspect_err(|rejection| info!(reason = rejection.reason, "a token of OAUTHBEARER is rejected"))
+        result.inspect_err(|rejection| info!(reason = rejection.reason, "rejected an OAUTHBEARER token"))
     }
 }

@@ -21,7 +21,7 @@ const SALT: usize = 16;
 
 /// Derives and caches the secrets of the tokens in the metadata.
 pub struct DelegationTokens {
-    /// `delegation.token.secret.key`; without it there are no tokens.
+    /// `delegation.token.secret.key`; `None` disables delegation tokens.
     secret: Option<String>,
     derived: Mutex<BTreeMap<String, Derived>>,
 }
@@ -38,12 +38,12 @@ impl DelegationTokens {
         Self { secret, derived: Mutex::default() }
     }
 
-    /// Returns true if there may be tokens.
+    /// Returns true if delegation tokens are enabled.
     pub fn is_enabled(&self) -> bool {
         self.secret.is_some()
     }
 
-    /// Returns the HMAC of a token.
+    /// Returns the HMAC of a token; empty if delegation tokens are disabled.
     pub fn hmac(&self, token_id: &str) -> Bytes {
         self.with(token_id, |derived| derived.hmac.clone()).unwrap_or_default()
     }
@@ -55,7 +55,7 @@ impl DelegationTokens {
         image.delegation_tokens.keys().find(|id| self.hmac(id).ct_eq(hmac).into()).cloned()
     }
 
-    /// Returns the SCRAM credential of a token.
+    /// Returns the SCRAM credential of a token; `None` if delegation tokens are disabled.
     pub fn credential(&self, mechanism: ScramMechanism, token: &DelegationTokenRecord) -> Option<ScramCredential> {
         self.with(&token.token_id, |derived| {
             let Derived { hmac, credentials } = derived;
@@ -83,7 +83,7 @@ impl DelegationTokens {
     }
 }
 
-/// Returns true if the client may use the APIs of delegation tokens: it is authenticated, and not by a token
+/// Returns true if the client may use the delegation token APIs: it is authenticated, and not by a token
 /// (`KafkaApis.allowTokenRequests`).
 pub fn may_request_tokens(session: &Session) -> bool {
     let is_authenticated = match session.protocol {

@@ -41,7 +41,7 @@ pub fn describe_acls(
         return response.with_error_code(ErrorCode::SecurityDisabled.code()).with_error_message(Some(message)).into();
     }
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
-    // The ACLs of a resource are next to each other.
+    // ACLs are sorted by resource, so grouping only needs to compare with the previous resource.
     for (acl, _) in image.acls.iter().filter(|(acl, _)| filter.matches(acl)) {
         let resource = DescribeAclsResource::default()
             .with_resource_type(acl.resource_type.code())

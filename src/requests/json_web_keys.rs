@@ -1,4 +1,5 @@
-//! The keys that sign OAUTHBEARER tokens (`RefreshingHttpsJwks`, `JwksFileVerificationKeyResolver`).
+//! A cache of the JSON web keys (JWKS) that verify OAUTHBEARER tokens (`RefreshingHttpsJwks`,
+//! `JwksFileVerificationKeyResolver`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ pub struct JsonWebKeys(Mutex<BTreeMap<String, Arc<KeySet>>>);
 #[derive(Default)]
 struct KeySet {
     keys: ArcSwapOption<Keys>,
-    /// The time of the last attempt. Locked while the keys are fetched.
+    /// The time of the last fetch attempt. Locked while the keys are fetched.
     last_attempt: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -119,14 +120,14 @@ impl Keys {
     }
 }
 
-/// Reads the keys. Those of unknown kinds are left out.
+/// Fetches the key set from a URL or file, skipping keys that cannot be parsed.
 fn fetch(url: &str) -> Result<Vec<Jwk>, String> {
     let text = match url.strip_prefix("file:") {
         Some(path) => host::fs::read_to_string(path.trim_start_matches("//")).map_err(|error| error.to_string())?,
         None => tls::https::fetch(url)?,
     };
     let document: serde_json::Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-    let keys = document.get("keys").and_then(serde_json::Value::as_array).ok_or("it has no list of keys")?;
+    let keys = document.get("keys").and_then(serde_json::Value::as_array).ok_or("the JWKS has no list of keys")?;
     Ok(keys.iter().filter_map(|key| serde_json::from_value(key.clone()).ok()).collect())
 }
 

@@ -2,14 +2,14 @@
 //!
 //! - [`Connection`] decodes the header of each request, and hands the response back to `net`.
 //! - [`Admission`] limits expensive requests.
-//! - [`Authorization`] has the rights of a request's client.
-//! - [`authentication`] lets clients of SASL listeners log in first; [`SaslListener`] has the configuration.
-//! - [`JsonWebKeys`] are the keys that sign OAUTHBEARER tokens.
-//! - [`inter_broker_channel`] and [`controller_channel`] are how a node itself connects to others, [`UserListener`]
-//!   how users of its console do.
+//! - [`Authorization`] checks the permissions of a request's client.
+//! - [`authentication`] runs the SASL exchange with clients; [`SaslListener`] holds its configuration.
+//! - [`JsonWebKeys`] caches the keys that verify OAUTHBEARER tokens.
+//! - [`inter_broker_channel`] and [`controller_channel`] configure connections to other nodes; [`UserListener`]
+//!   configures the connections of console users.
 //! - [`FileSlice`] is a part of a response that is sent from a file, [`ListResponse`] a response with one long list.
-//! - [`own_requests`] are those of a node to itself.
-//! - [`api_versions`] and [`describe_configs`] build the responses that both sides have in common.
+//! - [`own_requests`] handles the requests that a node sends to itself.
+//! - [`api_versions`] and [`describe_configs`] build the responses common to brokers and controllers.
 
 pub mod admission;
 pub mod api_versions;

@@ -1,4 +1,4 @@
-//! Requests of a node to itself: a function call instead of a connection.
+//! Requests that a node sends to itself, by a function call instead of over a connection.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub fn own_session(listeners: &Listeners, listener: &str) -> Arc<Session> {
     Arc::new(Session { is_own: true, ..session })
 }
 
-/// Handles a request, and returns its response if there is one.
+/// Handles a request, and returns its response; `None` if the handler gives no response or an already encoded one.
 pub async fn handle_own<N, R>(node: &N, session: &Arc<Session>, request: R) -> Option<R::Response>
 where
     N: Handle<R>,

@@ -3,7 +3,7 @@
 use config::{NodeConfig, Value};
 use security::SslPrincipalMapper;
 
-/// Returns the name of the client with this certificate.
+/// Returns the principal name of the client with this certificate.
 pub(crate) fn principal_of_certificate(
     config: &NodeConfig,
     listener: &str,

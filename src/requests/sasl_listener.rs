@@ -10,10 +10,10 @@ use security::{KerberosLogin, KerberosShortNamer, Mechanism};
 
 use crate::json_web_keys::KeySource;
 
-/// The prefix of options with the password of a user.
+/// The prefix of the JAAS options that define PLAIN users: `user_NAME="password"`.
 const USER: &str = "user_";
 
-/// The callback handlers for signed tokens of OAUTHBEARER, by their present and their old name.
+/// The current and the former class name of the callback handler for signed OAUTHBEARER tokens.
 const SIGNED_TOKENS: [&str; 2] = [
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
@@ -44,7 +44,7 @@ pub(crate) struct KerberosRules {
 pub struct SaslListener {
     /// `sasl.enabled.mechanisms`.
     pub(crate) mechanisms: Vec<Mechanism>,
-    /// The login module of PLAIN, which has the passwords.
+    /// The login module of PLAIN, whose options hold the passwords.
     plain: Option<LoginModule>,
     /// The rules for OAUTHBEARER tokens.
     pub(crate) token_rules: Option<TokenRules>,
@@ -115,10 +115,10 @@ impl SaslListener {
         })
     }
 
-    /// Checks the files in the configuration, as Apache Kafka does at its start.
+    /// Checks the Kerberos keytab, if GSSAPI is enabled, as Apache Kafka does at startup.
     ///
     /// # Errors
-    /// The keytab does not have the key of this node.
+    /// The keytab contains no key for this node's principal.
     pub async fn check_files(&self) -> Result<(), String> {
         match &self.kerberos {
             Some(kerberos) => kerberos::check_keytab(&kerberos.login).await.map_err(|error| error.to_string()),

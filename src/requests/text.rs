@@ -1,4 +1,4 @@
-//! Conversions for the codec: strings, topic names, node ids.
+//! Conversions to and from the types of the codec (the `kafka-protocol` crate): strings, topic names, node ids.
 
 use kafka_protocol::messages::{BrokerId, TopicName as CodecName};
 use kafka_protocol::protocol::StrBytes;
@@ -29,7 +29,8 @@ pub fn ids(nodes: &[NodeId]) -> Vec<BrokerId> {
     nodes.iter().map(|node| BrokerId(node.0)).collect()
 }
 
-/// The reason of a JoinGroup or LeaveGroup (KIP-800), cut to the 255 characters that Kafka's clients send at most.
+/// Returns the reason in a JoinGroup or LeaveGroup request (KIP-800), truncated to 255 characters as Kafka's clients
+/// do; `None` if it is missing or empty.
 pub fn reason(given: Option<&str>) -> Option<String> {
     given.filter(|given| !given.is_empty()).map(|given| given.chars().take(255).collect())
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::scram::{MAX_ITERATIONS, MIN_ITERATIONS, SaltedPassword, ScramCredential, ScramMechanism};
 
-/// A user of a new cluster.
+/// A SCRAM user that is created when the cluster is formatted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewUser {
     /// The name.

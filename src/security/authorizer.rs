@@ -30,7 +30,8 @@ pub enum Rule {
     SuperUser,
     /// This ACL decides.
     Acl(Box<Acl>),
-    /// No ACL matches, or none covers the resource and `allow.everyone.if.no.acl.found` is true.
+    /// No ACL matches. The operation is allowed only if no ACL covers the resource and `allow.everyone.if.no.acl.found`
+    /// is true.
     Default {
         /// True if the operation is allowed.
         is_allowed: bool,
@@ -80,7 +81,7 @@ impl fmt::Display for Rule {
 }
 
 impl Client {
-    /// Returns the client with this principal and address. `host` is the address as Java writes it.
+    /// Returns the client with this principal and address. `host` is the address in Java's format.
     pub fn new(principal: &KafkaPrincipal, host: String) -> Self {
         Self { principal: principal.to_string(), host }
     }
@@ -101,7 +102,7 @@ impl Client {
     }
 }
 
-/// The principal of ACLs for all users.
+/// The ACL principal that matches all users.
 const WILDCARD_PRINCIPAL: &str = "User:*";
 
 impl Authorizer {

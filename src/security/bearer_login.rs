@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::bearer_token::{Claims, decode};
 
-/// A token of this node.
+/// A token with which this node authenticates.
 #[derive(Clone, PartialEq, Eq)]
 pub struct BearerToken {
     /// The token, as it is sent.
@@ -28,7 +28,7 @@ impl fmt::Debug for BearerToken {
 }
 
 impl BearerToken {
-    /// Reads the times in a token, without a check of its signature (`ClientJwtValidator`).
+    /// Reads a token's issue and expiry times, without verifying its signature (`ClientJwtValidator`).
     ///
     /// # Errors
     /// The token is malformed, or has no expiry time.
@@ -74,7 +74,7 @@ impl RefreshRules {
     }
 }
 
-/// Makes tokens without a signature, for tests (`OAuthBearerUnsecuredLoginCallbackHandler`).
+/// Creates unsigned tokens, for tests (`OAuthBearerUnsecuredLoginCallbackHandler`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct UnsecuredTokens {
     claims: Claims,
@@ -85,7 +85,7 @@ impl UnsecuredTokens {
     /// Reads the options of the login module.
     ///
     /// # Errors
-    /// There is no user, or a value is invalid.
+    /// The principal claim is not set, or a value is invalid.
     pub fn new(options: &BTreeMap<String, String>) -> Result<Self, String> {
         let mut claims = Claims::new();
         let mut lifetime_seconds = 3_600.0;
@@ -138,12 +138,12 @@ fn list(value: &str) -> Value {
     }
 }
 
-/// The request for a token, with the id and the secret of this node (`ClientSecretRequestFormatter`).
+/// An OAuth token request with this node's client id and secret (`ClientSecretRequestFormatter`).
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenRequest {
-    /// The header `Authorization`.
+    /// The value of the `Authorization` header.
     pub authorization: String,
-    /// The body, a form.
+    /// The form-encoded body.
     pub body: String,
 }
 

@@ -1,4 +1,4 @@
-//! The rules for the tokens of OAUTHBEARER (KIP-255, KIP-768). Signatures are verified by the caller.
+//! Validation of OAUTHBEARER tokens (KIP-255, KIP-768). Signatures are verified by the caller.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -25,7 +25,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 /// Why a token is rejected. Clients get its `Display`, which does not include the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenRejection {
-    /// The scopes that the token lacks.
+    /// The list of all required scopes, if the token lacks any of them.
     missing_scope: Option<String>,
     /// The reason, for the log.
     pub reason: String,
@@ -47,7 +47,7 @@ impl fmt::Display for TokenRejection {
     }
 }
 
-/// The rules for tokens without a signature (`OAuthBearerUnsecuredValidatorCallbackHandler`). Anybody can make one, so
+/// The rules for unsigned tokens (`OAuthBearerUnsecuredValidatorCallbackHandler`). Anybody can forge such tokens, so
 /// they are for tests only.
 #[derive(Clone, Debug, PartialEq)]
 pub struct UnsecuredTokenRules {
@@ -96,11 +96,11 @@ impl UnsecuredTokenRules {
         }
         let time = |name: &str| match claims.get(name) {
             None => Ok(None),
-            Some(value) => value.as_f64().map(Some).ok_or_else(|| invalid(format!("{name} is no number"))),
+            Some(value) => value.as_f64().map(Some).ok_or_else(|| invalid(format!("{name} is not a number"))),
         };
         let (expires, issued) = (time("exp")?.ok_or_else(|| invalid("exp is missing"))?, time("iat")?);
         let user = claims.get(&self.principal_claim).and_then(Value::as_str).filter(|name| !name.trim().is_empty());
-        let user = user.ok_or_else(|| invalid(format!("{} is no name", self.principal_claim)))?;
+        let user = user.ok_or_else(|| invalid(format!("{} is not a name", self.principal_claim)))?;
         let scope = self.scope(&claims)?;
 
         let now = now.0 as f64;
@@ -126,7 +126,7 @@ impl UnsecuredTokenRules {
             None => return Ok(BTreeSet::new()),
             Some(Value::Array(scopes)) => scopes.iter().filter_map(Value::as_str).collect(),
             Some(Value::String(scope)) => vec![scope.as_str()],
-            Some(_) => return Err(TokenRejection::new(format!("{} is no list", self.scope_claim))),
+            Some(_) => return Err(TokenRejection::new(format!("{} is not a list", self.scope_claim))),
         };
         Ok(scopes.into_iter().map(str::trim).filter(|scope| !scope.is_empty()).collect())
     }
@@ -164,7 +164,7 @@ impl SignedTokenRules {
         self.check_audience(claims)?;
         for name in ["iss", "sub", "jti"] {
             if claim(claims, name).is_some_and(|value| !value.is_string()) {
-                return Err(invalid(format!("{name} is no string")));
+                return Err(invalid(format!("{name} is not a string")));
             }
         }
         let issuer = claim(claims, "iss").and_then(Value::as_str);
@@ -175,7 +175,7 @@ impl SignedTokenRules {
         self.check_scope(claims)?;
         let user = claim(claims, &self.principal_claim).and_then(Value::as_str).map(str::trim);
         let user = user.filter(|name| !name.is_empty());
-        let user = user.ok_or_else(|| invalid(format!("{} is no name", self.principal_claim)))?;
+        let user = user.ok_or_else(|| invalid(format!("{} is not a name", self.principal_claim)))?;
         let expires_at_ms = Some(expires.saturating_mul(1_000));
         Ok(AuthenticatedUser { expires_at_ms, ..AuthenticatedUser::new(user.to_owned()) })
     }
@@ -194,13 +194,13 @@ impl SignedTokenRules {
         }
     }
 
-    /// Returns when the token expires, in seconds since 1970.
+    /// Validates `exp`, `iat` and `nbf`. Returns the expiry time, in seconds since 1970.
     fn check_times(&self, claims: &Claims, now: i64) -> Result<i64, TokenRejection> {
         let time = |name: &str| match claim(claims, name) {
             None => Ok(None),
             Some(value) => match value.as_i64().or_else(|| value.as_f64().map(|seconds| seconds as i64)) {
                 Some(seconds) => Ok(Some(seconds)),
-                None => Err(invalid(format!("{name} is no number"))),
+                None => Err(invalid(format!("{name} is not a number"))),
             },
         };
         let expires = time("exp")?.ok_or_else(|| invalid("exp is missing"))?;
@@ -221,7 +221,7 @@ impl SignedTokenRules {
         Ok(expires)
     }
 
-    /// Scopes grant nothing, but must be valid.
+    /// Checks that the scopes are distinct, non-empty strings. They are not used for authorization.
     fn check_scope(&self, claims: &Claims) -> Result<(), TokenRejection> {
         let scopes = match claim(claims, &self.scope_claim) {
             Some(Value::Array(scopes)) => scopes.as_slice(),

@@ -9,7 +9,7 @@ use std::fmt;
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// A login module with its options (`AppConfigurationEntry`). The options have passwords, so they are not printed.
+/// A login module with its options (`AppConfigurationEntry`). `Debug` hides the options: they contain passwords.
 #[derive(Clone, PartialEq, Eq)]
 pub struct LoginModule {
     /// The name of its Java class.
@@ -139,8 +139,8 @@ enum Token {
     Symbol(char),
 }
 
-/// Splits a configuration as Java's `StreamTokenizer` does with the settings of `JaasConfig`. Unquoted numbers are words
-/// here.
+/// Splits a configuration as Java's `StreamTokenizer` does with the settings of `JaasConfig`. Unlike in Java, unquoted
+/// numbers count as words.
 struct Tokens<'a>(Peekable<Chars<'a>>);
 
 impl Iterator for Tokens<'_> {

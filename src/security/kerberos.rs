@@ -11,12 +11,12 @@ use regex::{Captures, Regex};
 
 use crate::principal_mapping::expand;
 
-/// The key with which this node authenticates, and verifies clients (`Krb5LoginModule`).
+/// The Kerberos identity with which this node authenticates itself and verifies clients (`Krb5LoginModule`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KerberosLogin {
     /// The principal of this node, such as `kafka/host@EXAMPLE.COM`.
     pub principal: String,
-    /// The file with its key; `None` is the one in `krb5.conf`.
+    /// The path of the keytab; `None` means the default keytab from `krb5.conf`.
     pub keytab: Option<String>,
     /// The Kerberos service name that all nodes run as, such as `kafka`.
     pub service: String,
@@ -44,7 +44,7 @@ impl KerberosLogin {
     }
 }
 
-/// The rules that make short names, in the order in which they are tried.
+/// The rules that map principals to short names, in the order in which they are tried.
 #[derive(Clone, Debug)]
 pub struct KerberosShortNamer(Vec<Rule>);
 

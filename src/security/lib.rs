@@ -1,13 +1,13 @@
 //! Decisions about security, without I/O.
 //!
-//! - [`Authorizer`] decides by the ACLs in the metadata whether a client may do an operation.
+//! - [`Authorizer`] uses the ACLs in the metadata to decide whether a client may perform an operation.
 //! - [`SaslServer`] evaluates the tokens of a client that authenticates, [`SaslClient`] produces them.
 //! - [`scram`] derives the credentials that the metadata log stores.
 //! - [`bearer_token`] validates the OAUTHBEARER tokens of clients; [`bearer_login`] handles this node's own tokens.
-//! - [`jaas`] parses the login modules in `sasl.jaas.config`, which have the passwords of PLAIN.
+//! - [`jaas`] parses the login modules in `sasl.jaas.config`, which contain the passwords for PLAIN.
 //! - [`SslPrincipalMapper`] maps certificate subjects to user names; [`KerberosShortNamer`] does the same for Kerberos
 //!   principals.
-//! - [`add_scram`] parses the users of a new cluster.
+//! - [`add_scram`] parses the initial SCRAM users given to `format --add-scram`.
 //!
 //! The caller supplies random numbers and stored credentials.
 

@@ -16,7 +16,7 @@ enum Rule {
     Default,
     /// `RULE:pattern/replacement/case`.
     Replace {
-        /// Matches the whole name only.
+        /// `pattern`, anchored to match the whole name. Decides whether the rule applies.
         whole: Regex,
         pattern: Regex,
         replacement: String,
@@ -93,7 +93,7 @@ impl SslPrincipalMapper {
     }
 }
 
-/// Splits at the first slash that has no backslash before it.
+/// Splits at the first unescaped slash.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     let at = text.char_indices().find(|(_, c)| {

@@ -16,17 +16,17 @@ use crate::scram::{ScramCredential, ScramMechanism};
 pub enum Mechanism {
     /// A name and a password.
     Plain,
-    /// A challenge, so that the password is not sent.
+    /// A challenge-response exchange: the password is never sent.
     Scram(ScramMechanism),
-    /// A token of an authorization server.
+    /// A token issued by an authorization server.
     OAuthBearer,
-    /// A Kerberos ticket. The crate `kerberos` has the exchange.
+    /// A Kerberos ticket. The `kerberos` crate implements the exchange.
     Gssapi,
 }
 
 /// The stored credentials that clients are verified with.
 pub trait Credentials {
-    /// Returns the password of a user of PLAIN.
+    /// Returns a user's PLAIN password; `None` if the user is unknown.
     fn password(&self, user: &str) -> Option<String>;
 
     /// Returns the SCRAM credential of a user.
@@ -75,7 +75,7 @@ pub enum SaslServer {
     OAuthBearer(oauthbearer::OAuthBearerServer),
 }
 
-/// The result of a client's token.
+/// The result of evaluating a client's SASL token.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Evaluation {
     /// The client must respond to this challenge.
@@ -151,7 +151,7 @@ impl SaslServer {
     /// Evaluates the next token of the client.
     ///
     /// # Errors
-    /// The client is not authenticated. The exchange has ended.
+    /// Authentication failed, which ends the exchange.
     pub fn evaluate(&mut self, token: &[u8], credentials: &impl Credentials) -> Result<Evaluation, SaslError> {
         match self {
             Self::Plain => {
@@ -205,7 +205,7 @@ mod tests {
         for mechanism in [Mechanism::Plain, Mechanism::Scram(ScramMechanism::Sha512)] {
             assert_eq!(login(mechanism, "alice", "secret"), Ok("alice".to_owned()), "{mechanism:?}");
             let wrong = login(mechanism, "alice", "Secret").unwrap_err();
-            assert_eq!(login(mechanism, "bob", "secret").unwrap_err(), wrong, "the error does not tell who exists");
+            assert_eq!(login(mechanism, "bob", "secret").unwrap_err(), wrong, "the error hides which users exist");
         }
     }
 }

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256, Sha512};
 
-/// Fewest iterations of a credential.
+/// The minimum iteration count of a credential.
 pub const MIN_ITERATIONS: i32 = 4_096;
-/// Most iterations of a credential: a client must compute all of them to log in.
+/// The maximum iteration count of a credential. It bounds the work that a client must do to log in.
 pub const MAX_ITERATIONS: i32 = 16_384;
 
-/// A hash function of SCRAM, with its number in requests and records.
+/// A SCRAM mechanism. The discriminant is its id in requests and records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i8)]
 pub enum ScramMechanism {
@@ -54,12 +54,12 @@ impl ScramMechanism {
     /// All mechanisms.
     pub const ALL: [Self; 2] = [Self::Sha256, Self::Sha512];
 
-    /// Returns the mechanism with this number.
+    /// Returns the mechanism with this id.
     pub fn from_id(id: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|mechanism| *mechanism as i8 == id)
     }
 
-    /// Returns the name in SASL.
+    /// Returns the SASL mechanism name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Sha256 => "SCRAM-SHA-256",

@@ -76,7 +76,7 @@ impl LogDir {
         self.cordoned.swap(cordoned, Ordering::AcqRel) != cordoned
     }
 
-    /// The reason of the failure, if the directory is offline.
+    /// The reason for the failure, if the directory is offline.
     pub fn failure(&self) -> Option<&str> {
         self.failure.get()
     }
@@ -103,7 +103,7 @@ impl LogDir {
     }
 }
 
-/// Reads the clean shutdown marker; `None` if there is none, after an unclean shutdown.
+/// Reads the clean shutdown marker; `None` if it is missing, as after an unclean shutdown.
 pub fn read_clean_shutdown(dir: &Path) -> io::Result<Option<CleanShutdown>> {
     let path = dir.join(CLEAN_SHUTDOWN_FILE);
     let text = match host::fs::read_to_string(&path) {
@@ -120,7 +120,7 @@ pub fn remove_clean_shutdown(dir: &Path) -> io::Result<()> {
     host::fs::sync_dir(dir)
 }
 
-/// A clean shutdown.
+/// The content of the clean shutdown marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanShutdown {
     /// The broker epoch at the shutdown, if the marker contains it. The broker reports it to the controller when it
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(clean, Some(CleanShutdown { broker_epoch: Some(BrokerEpoch(14)) }));
         remove_clean_shutdown(dir.path()).unwrap();
         assert_eq!(read_clean_shutdown(dir.path()).unwrap(), None);
-        assert_eq!(broker_epoch(""), None, "markers of before KIP-966 are empty");
+        assert_eq!(broker_epoch(""), None, "markers from before KIP-966 are empty");
         assert_eq!(broker_epoch(r#"{ "brokerEpoch" : -1, "x": 2 }"#), Some(BrokerEpoch(-1)));
     }
 

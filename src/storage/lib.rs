@@ -7,7 +7,7 @@
 //! 3. `get_or_create_all` returns the logs of partitions, `delete` deletes one.
 //! 4. `tick`, about once a second, does retention, flushes and checkpoints. `flush_sealed` syncs rolled segments, and
 //!    `clean_filthiest` starts a compaction.
-//! 5. `failed` gets every error of a log, and takes the log directory offline if the disk failed.
+//! 5. `failed` must be called with every storage error. It takes the log directory offline if the disk failed.
 //! 6. `shutdown` closes all logs and writes the clean shutdown markers.
 //!
 //! [`log::Log`] is the log of one partition. It also works without a manager: the metadata log is opened that way.

@@ -67,8 +67,8 @@ use snapshots::Snapshots;
 
 /// The log of one partition. All methods take `&self` and may be called from any thread.
 ///
-/// Lock order: `flushing`, `writer`, `segments`, `epochs` or `log_end`. Only `writer` is held during disk calls that
-/// may be slow.
+/// Lock order: `flushing`, `writer`, `segments`, `epochs` or `log_end`. Only `flushing` and `writer` are held during
+/// slow disk I/O.
 #[derive(Debug)]
 pub struct Log {
     partition_dir: Arc<PartitionDir>,
@@ -79,7 +79,7 @@ pub struct Log {
     log_end: RwLock<LogEnd>,
     start: AtomicI64,
     high_watermark: AtomicI64,
-    /// The first offset of the oldest open transaction, or `i64::MAX`.
+    /// The first offset of the oldest transaction that is open or whose marker is not replicated yet, or `i64::MAX`.
     first_unstable: AtomicI64,
     recovery_point: AtomicI64,
     epochs: RwLock<EpochCache>,
@@ -104,13 +104,13 @@ pub struct Log {
     cleaning_generation: AtomicU64,
     /// A compaction is running.
     cleaning: AtomicBool,
-    /// A compaction failed on corrupt records; the log is not tried again.
+    /// A compaction failed on corrupt records; the cleaner skips this log until the broker restarts.
     uncleanable: AtomicBool,
     /// No compaction may run: the log is being copied to another log directory.
     cleaning_paused: AtomicBool,
     /// Sealed segments whose files are kept open for readers.
     recently_read: Mutex<Vec<Arc<Segment>>>,
-    /// Corruption of this log has been logged.
+    /// Corruption has already been reported at error level.
     corruption_reported: AtomicBool,
     failure: OnceLock<Failure>,
 }
@@ -146,8 +146,8 @@ struct Writer {
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// The recovery point on disk covers the active segment, whose indexes were rebuilt and are not synced. It must be
-    /// lowered before the segment is sealed.
+    /// True if the recovery point on disk must be lowered before the next roll: it covers the active segment, whose
+    /// indexes were rebuilt and are not synced yet.
     is_limited: bool,
     closed: bool,
 }
@@ -168,7 +168,7 @@ impl Log {
         self.config.load_full()
     }
 
-    /// Replaces the configuration, from the next append and the next retention check on.
+    /// Replaces the configuration. Takes effect with the next append or retention check.
     pub fn set_config(&self, config: LogConfig) {
         self.config.store(Arc::new(config));
     }
@@ -188,7 +188,7 @@ impl Log {
         Offset(self.high_watermark.load(Ordering::Acquire))
     }
 
-    /// The last stable offset: the high watermark, or the first offset of the oldest open transaction if that is lower.
+    /// The last stable offset: the high watermark, or the first unstable offset if that is lower.
     pub fn last_stable_offset(&self) -> Offset {
         // Read the high watermark first: a transaction that begins between the two reads starts at or above it.
         let high_watermark = self.high_watermark().0;
@@ -253,7 +253,8 @@ impl Log {
         self.failure.get().is_some_and(|failure| failure.is_corruption)
     }
 
-    /// Marks the log as corrupt; returns true the first time.
+    /// Records that corruption was reported; returns true the first time. The log stays online, and [`Log::is_corrupt`]
+    /// is not affected.
     pub fn mark_corrupt(&self) -> bool {
         !self.corruption_reported.swap(true, Ordering::AcqRel)
     }
@@ -263,8 +264,8 @@ impl Log {
         self.failure.get().map(|failure| failure.reason.as_str())
     }
 
-    /// Returns whether the log is offline: its disk or log directory failed, or its files are too corrupt to be
-    /// changed.
+    /// Returns whether the log is offline: its disk or log directory failed, or a change to the log failed midway on
+    /// corrupt files.
     pub fn is_offline(&self) -> bool {
         self.failure.get().is_some()
     }
@@ -284,7 +285,7 @@ impl Log {
         self.first_unstable.store(unstable, Ordering::Release);
     }
 
-    /// Takes the log offline after an incomplete change: neither reads nor appends are possible any more.
+    /// Takes the log offline after a change failed midway: neither reads nor appends are possible any more.
     fn fail(&self, error: std::io::Error) -> StorageError {
         let failure = Failure { reason: error.to_string(), is_corruption: error::is_corruption(&error) };
         if self.failure.set(failure).is_ok() {

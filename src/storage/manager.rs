@@ -1,4 +1,4 @@
-//! All logs of a broker, in all of its `log.dirs` (`LogManager`). The crate's documentation has the order of calls.
+//! All logs of a broker, in all of its `log.dirs` (`LogManager`). See the crate documentation for the call order.
 //!
 //! A failed log directory goes offline with its logs; the others stay online. The metadata log is not managed here: the
 //! quorum keeps it, in one of these directories or in its own.
@@ -38,7 +38,7 @@ pub use open::LogManagerError;
 
 use housekeeping::Schedule;
 
-/// Configuration of all logs. [`LogManagerConfig::new`] has Kafka's defaults.
+/// Configuration of all logs. [`LogManagerConfig::new`] returns Kafka's defaults.
 #[derive(Clone, Debug)]
 pub struct LogManagerConfig {
     /// `log.dirs`.
@@ -100,11 +100,11 @@ pub struct LogManager {
     schedule: Mutex<Schedule>,
 }
 
-/// A log directory, and its state since the start.
+/// A log directory, and its runtime state.
 #[derive(Debug)]
 struct Directory {
     dir: Arc<LogDir>,
-    /// Released at the shutdown; `None` if the directory was never online.
+    /// The directory's file lock; `None` after shutdown, or if the directory was never online.
     lock: Mutex<Option<DirLock>>,
     clean: Option<CleanShutdown>,
     /// All logs of the directory are loaded. Otherwise the shutdown writes no clean shutdown marker.
@@ -129,7 +129,7 @@ struct Hosted {
 #[derive(Debug)]
 struct Deleted {
     path: PathBuf,
-    /// `None` if the log was deleted before the broker started.
+    /// The open log; `None` if it was never opened, for example because it was deleted before the broker started.
     log: Option<Arc<Log>>,
     dir: Arc<LogDir>,
     due: Timestamp,
@@ -173,7 +173,7 @@ impl LogManager {
         self.dirs().filter(|dir| dir.is_online()).map(|dir| dir.id()).collect()
     }
 
-    /// The ids of the offline directories. A directory that failed before its id was read is missing.
+    /// The ids of the offline directories. A directory that failed before its id was read is omitted.
     pub fn offline_dirs(&self) -> Vec<DirectoryId> {
         self.dirs().filter(|dir| !dir.is_online() && !dir.id().is_zero()).map(|dir| dir.id()).collect()
     }
@@ -183,7 +183,7 @@ impl LogManager {
         self.dirs().filter(|dir| dir.is_cordoned()).map(|dir| dir.id()).collect()
     }
 
-    /// Cordons the directories with these paths and uncordons all others. Returns true if a state changed
+    /// Cordons the directories with these paths and uncordons all others. Returns true if anything changed
     /// (`LogManager.updateCordonedLogDirs`).
     pub fn set_cordoned_dirs(&self, paths: &[PathBuf]) -> bool {
         let mut changed = false;
@@ -198,7 +198,7 @@ impl LogManager {
         self.dirs().any(|dir| !dir.is_online())
     }
 
-    /// Returns the lock of a directory, for the metadata log in it.
+    /// Returns the lock of a log directory, so that a metadata log in the same directory can share it.
     pub fn lock_of(&self, path: &Path) -> Option<DirLock> {
         self.dirs.iter().find(|directory| directory.dir.path() == path).and_then(|it| it.lock.lock().clone())
     }
@@ -212,7 +212,7 @@ impl LogManager {
         }
     }
 
-    /// Handles an error of a partition's log. If a disk call failed, the log directory goes offline with all its logs.
+    /// Handles an error of a partition's log. After an I/O error, the log directory goes offline with all its logs.
     /// Corrupt files affect only this partition.
     pub fn failed(&self, at: &TopicPartition, error: &StorageError) {
         let hosted = self.logs.read().get(at).cloned();
@@ -229,7 +229,7 @@ impl LogManager {
         }
     }
 
-    /// Decides whether an error affects one partition or the whole log directory. All errors come here.
+    /// Decides whether an error affects one partition or the whole log directory.
     fn handle_error(&self, at: &TopicPartition, Hosted { log, dir }: &Hosted, error: &StorageError) {
         match error {
             // The log was deleted meanwhile, or the broker is shutting down.

@@ -57,7 +57,7 @@ impl MetaProperties {
     /// Writes the file of a directory atomically. `now` goes into the comment that Java writes first.
     pub fn write(&self, dir: &Path, now: Timestamp) -> Result<(), MetaPropertiesError> {
         host::fs::write_atomically(dir.join(FILE_NAME), self.to_text(now).as_bytes())?;
-        // The directory can be new: its own entry must be synced too.
+        // Sync the parent too: the directory itself may have just been created.
         let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
         Ok(host::fs::sync_dir(parent.unwrap_or_else(|| Path::new(".")))?)
     }

@@ -15,25 +15,25 @@ use crate::log::inspect::parse_file_name;
 use crate::manager::names::{self, DirKind};
 use crate::meta_properties::MetaProperties;
 
-/// A problem of a file or directory.
+/// A problem found in a file or directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// The file or directory.
     pub path: PathBuf,
-    /// The problem.
+    /// A description of the problem.
     pub message: String,
 }
 
 /// The check of a log directory.
 #[derive(Debug)]
 pub struct LogDirCheck {
-    /// The directories of the logs, except for deleted ones.
+    /// The directories of the logs, except for deleted and stray ones.
     pub logs: Vec<PathBuf>,
     /// The offset checkpoints that can be read, by name.
     checkpoints: Vec<(&'static str, Offsets)>,
 }
 
-/// The result of the check of a log.
+/// The result of checking one log.
 #[derive(Debug, Default)]
 pub struct LogCheck {
     /// The size of its segments, in bytes.
@@ -75,8 +75,8 @@ impl LogDirCheck {
         Ok((Self { logs, checkpoints }, problems))
     }
 
-    /// Checks one of the logs: its batches with their checksums, indexes, producer snapshots and leader epochs, and the
-    /// offsets that the checkpoints have for it.
+    /// Checks one of the logs: its batches with their checksums, indexes, producer snapshots and leader epochs, and its
+    /// checkpointed offsets.
     ///
     /// # Errors
     /// A file cannot be read.
@@ -89,7 +89,7 @@ impl LogDirCheck {
         Ok(check)
     }
 
-    /// Returns the checkpoints whose offset for a log is beyond its end.
+    /// Returns a problem for each checkpointed offset that is beyond the log end offset.
     fn beyond(&self, log: &Path, partition: &TopicPartition, end: model::Offset) -> Vec<Problem> {
         let offsets = self.checkpoints.iter().filter_map(|(name, offsets)| Some((name, *offsets.get(partition)?)));
         let beyond = offsets.filter(|(_, offset)| *offset > end);

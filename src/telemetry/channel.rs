@@ -2,7 +2,7 @@
 
 use crate::Counter;
 
-/// The traffic on the connections of one kind to other nodes (`Selector.SelectorMetrics`).
+/// The traffic on one set of connections to other nodes, such as the Raft channel (`Selector.SelectorMetrics`).
 #[derive(Debug, Default)]
 pub struct ChannelMetrics {
     /// Requests that this node has sent.

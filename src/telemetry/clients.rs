@@ -1,5 +1,5 @@
 //! Client telemetry (KIP-714, `ClientMetricsManager`): clients push their own metrics to a broker, which reports them
-//! with its own. Apache Kafka discards them unless a plug-in takes them.
+//! with its own. Apache Kafka discards them unless a metrics reporter plug-in is installed.
 //!
 //! 1. [`ClientTelemetry::set_subscriptions`] says which metrics clients push, and how often.
 //! 2. [`ClientTelemetry::subscription`] responds to GetTelemetrySubscriptions, [`ClientTelemetry::push`] to PushTelemetry.
@@ -21,9 +21,9 @@ pub use subscription::{ClientInfo, Subscription};
 
 /// The maximum number of clients; the longest idle one is evicted (`ClientMetricsManager.CACHE_MAX_SIZE`).
 const MAX_CLIENTS: usize = 16_384;
-/// Limit for the series of one client. Further ones are dropped.
+/// The maximum number of series per client. Additional series are dropped.
 const MAX_SERIES: usize = 500;
-/// Limit for the series of all clients together. Further ones are dropped.
+/// The maximum number of series across all clients. Additional series are dropped.
 const MAX_TOTAL_SERIES: usize = 100_000;
 /// An idle client expires after three push intervals or this many milliseconds, whichever is longer.
 const MIN_EXPIRY_MS: i64 = 60_000;
@@ -64,7 +64,7 @@ pub struct ClientReport {
     pub info: ClientInfo,
     /// The milliseconds since its last request.
     pub silent_ms: i64,
-    /// Its metrics, sorted: the name in Prometheus, the labels, and the value.
+    /// Its metrics, sorted by name.
     pub metrics: Vec<ClientMetric>,
 }
 
@@ -98,9 +98,9 @@ pub struct ClientSubscription {
 pub struct Push<'a> {
     /// [`ClientSubscription::id`].
     pub subscription_id: i32,
-    /// True for the last push before the client ends.
+    /// True for the last push before the client shuts down.
     pub is_terminating: bool,
-    /// The codec, with the id that it has in record batches.
+    /// The id of the compression codec, as in record batches.
     pub compression: i8,
     /// The metrics: OTLP's `MetricsData`.
     pub metrics: &'a [u8],
@@ -127,7 +127,7 @@ impl ClientTelemetry {
         }
     }
 
-    /// Returns what a client is to push. `id` identifies the client instance.
+    /// Returns a client's subscription (GetTelemetrySubscriptions). `id` identifies the client instance.
     ///
     /// # Errors
     /// THROTTLING_QUOTA_EXCEEDED before the push interval is over.
@@ -146,7 +146,7 @@ impl ClientTelemetry {
         Ok(client.subscription.clone())
     }
 
-    /// Takes the metrics of a client.
+    /// Validates and stores the metrics that a client has pushed (PushTelemetry).
     ///
     /// # Errors
     /// INVALID_REQUEST, THROTTLING_QUOTA_EXCEEDED, UNKNOWN_SUBSCRIPTION_ID, UNSUPPORTED_COMPRESSION_TYPE,
@@ -164,7 +164,7 @@ impl ClientTelemetry {
             checked
         };
         checked?;
-        // Decoded without the lock.
+        // Decode without holding the lock.
         let points = payload::decode(push).ok_or(ErrorCode::InvalidRecord);
         let mut state = self.0.lock();
         let mut room = state.room(now);
@@ -179,7 +179,7 @@ impl ClientTelemetry {
         Ok(())
     }
 
-    /// Returns all clients that still push.
+    /// Evicts expired clients, and returns the remaining clients with their metrics.
     pub fn reports(&self, now: Timestamp) -> Vec<ClientReport> {
         let mut state = self.0.lock();
         state.clients.retain(|_, client| !client.has_expired(now));
@@ -197,7 +197,7 @@ impl ClientTelemetry {
         state.clients.iter().map(report).collect()
     }
 
-    /// Writes the metrics of all clients that still push. Their names follow the rules of OpenTelemetry:
+    /// Writes the metrics of all unexpired clients. Their names follow the rules of OpenTelemetry:
     /// `org.apache.kafka.producer.x` becomes `org_apache_kafka_producer_x`.
     pub fn write(&self, page: &mut Page, now: Timestamp) {
         let mut state = self.0.lock();
@@ -284,7 +284,7 @@ impl Client {
         if push.metrics.len() > push.max_bytes { Err(ErrorCode::TelemetryTooLarge) } else { Ok(()) }
     }
 
-    /// Adds a value: increments are summed up. `room` is the number of new series that all clients may still add.
+    /// Stores a data point; deltas are accumulated. `room` is the number of new series that all clients may still add.
     fn record(&mut self, DataPoint { series, value, is_increment }: DataPoint, room: &mut usize) {
         if !self.series.contains_key(&series) {
             if self.series.len() >= MAX_SERIES || *room == 0 {

@@ -17,7 +17,7 @@ impl Counter {
         self.0.fetch_add(number, Relaxed);
     }
 
-    /// Returns the present value.
+    /// Returns the current value.
     pub fn get(&self) -> u64 {
         self.0.load(Relaxed)
     }

@@ -3,7 +3,7 @@
 //! - [`metrics`] declares every metric once, by the name of its MBean in Apache Kafka.
 //! - Per-request code records into [`RequestTimes`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost
 //!   of a few atomic additions. Everything else is read from the node's state at scrape time.
-//! - [`clients`] takes the metrics that clients push.
+//! - [`clients`] stores the metrics that clients push.
 //! - [`Page`] writes the collected values in the text format of Prometheus.
 
 mod channel;

@@ -11,7 +11,7 @@ pub struct Metric {
     /// `DOMAIN:type=TYPE,name=NAME` for an MBean, `DOMAIN:type=TYPE[ATTRIBUTE]` for an attribute of one, or else the name
     /// in Prometheus.
     pub source: &'static str,
-    /// A description for people, with the unit.
+    /// A human-readable description, including the unit.
     pub help: &'static str,
 }
 
@@ -20,7 +20,7 @@ pub struct Metric {
 pub enum Kind {
     /// A number that only increases while the node runs.
     Counter,
-    /// The present value.
+    /// A value that can go up and down.
     Gauge,
     /// A distribution.
     Summary,
@@ -129,13 +129,13 @@ metrics! {
     Counter BYTES_IN "kafka.server:type=BrokerTopicMetrics,name=BytesInPerSec" "Bytes of records from clients.";
     Counter BYTES_OUT "kafka.server:type=BrokerTopicMetrics,name=BytesOutPerSec" "Bytes of records to clients.";
     Counter PRODUCE_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=TotalProduceRequestsPerSec"
-        "Appends of clients, one for each partition of a request.";
+        "Client appends, one for each partition of a request.";
     Counter FAILED_PRODUCE_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedProduceRequestsPerSec"
-        "Appends of clients that failed.";
+        "Client appends that failed.";
     Counter FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=TotalFetchRequestsPerSec"
-        "Reads of clients and followers, one for each partition of a request.";
+        "Reads by clients and followers, one for each partition of a request.";
     Counter FAILED_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedFetchRequestsPerSec"
-        "Reads of clients and followers that failed.";
+        "Reads by clients and followers that failed.";
     Counter REPLICATION_BYTES_IN "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesInPerSec"
         "Bytes of records from other brokers.";
     Counter REPLICATION_BYTES_OUT "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesOutPerSec"
@@ -145,29 +145,29 @@ metrics! {
         "Partitions with a replica on this broker.";
     Gauge LEADER_COUNT "kafka.server:type=ReplicaManager,name=LeaderCount" "Partitions that this broker leads.";
     Gauge UNDER_REPLICATED_PARTITIONS "kafka.server:type=ReplicaManager,name=UnderReplicatedPartitions"
-        "Led partitions with replicas that are not in sync.";
+        "Partitions led by this broker with replicas that are not in sync.";
     Gauge UNDER_MIN_ISR_PARTITION_COUNT "kafka.server:type=ReplicaManager,name=UnderMinIsrPartitionCount"
-        "Led partitions with fewer in-sync replicas than min.insync.replicas: producers with acks=all are refused.";
+        "Partitions led by this broker with fewer in-sync replicas than min.insync.replicas: acks=all is rejected.";
     Gauge AT_MIN_ISR_PARTITION_COUNT "kafka.server:type=ReplicaManager,name=AtMinIsrPartitionCount"
-        "Led partitions with exactly min.insync.replicas in-sync replicas.";
+        "Partitions led by this broker with exactly min.insync.replicas in-sync replicas.";
     Gauge OFFLINE_REPLICA_COUNT "kafka.server:type=ReplicaManager,name=OfflineReplicaCount"
         "Replicas of this broker whose log is offline.";
     Gauge REASSIGNING_PARTITIONS "kafka.server:type=ReplicaManager,name=ReassigningPartitions"
-        "Led partitions whose replicas are being reassigned.";
+        "Partitions led by this broker whose replicas are being reassigned.";
     Gauge LATE_TRANSACTIONS "kafka.server:type=ReplicaManager,name=PartitionsWithLateTransactionsCount"
         "Partitions with a transaction that is open for longer than transaction.max.timeout.ms.";
     Counter ISR_SHRINKS "kafka.server:type=ReplicaManager,name=IsrShrinksPerSec" "Replicas that fell out of sync.";
     Counter ISR_EXPANDS "kafka.server:type=ReplicaManager,name=IsrExpandsPerSec" "Replicas that came in sync again.";
 
     Gauge PARTITION_UNDER_REPLICATED "kafka.cluster:type=Partition,name=UnderReplicated"
-        "1 if a replica of this led partition is not in sync.";
+        "1 if a replica of this partition is not in sync.";
     Gauge PARTITION_UNDER_MIN_ISR "kafka.cluster:type=Partition,name=UnderMinIsr"
-        "1 if this led partition has fewer in-sync replicas than min.insync.replicas.";
+        "1 if this partition has fewer in-sync replicas than min.insync.replicas.";
     Gauge PARTITION_AT_MIN_ISR "kafka.cluster:type=Partition,name=AtMinIsr"
-        "1 if this led partition has exactly min.insync.replicas in-sync replicas.";
+        "1 if this partition has exactly min.insync.replicas in-sync replicas.";
     Gauge PARTITION_IN_SYNC_REPLICAS "kafka.cluster:type=Partition,name=InSyncReplicasCount"
-        "In-sync replicas of this led partition.";
-    Gauge PARTITION_REPLICAS "kafka.cluster:type=Partition,name=ReplicasCount" "Replicas of this led partition.";
+        "In-sync replicas of this partition.";
+    Gauge PARTITION_REPLICAS "kafka.cluster:type=Partition,name=ReplicasCount" "Replicas of this partition.";
     Gauge PARTITION_LAST_STABLE_OFFSET_LAG "kafka.cluster:type=Partition,name=LastStableOffsetLag"
         "Offsets between the last stable offset and the high watermark, which readers of committed records wait for.";
 
@@ -180,7 +180,7 @@ metrics! {
     Gauge LOG_DIRECTORY_OFFLINE "kafka.log:type=LogManager,name=LogDirectoryOffline" "1 if the log directory failed.";
 
     Gauge ACTIVE_CONTROLLER_COUNT "kafka.controller:type=KafkaController,name=ActiveControllerCount"
-        "1 on the active controller. The sum of a cluster is 1.";
+        "1 on the active controller. The sum over a cluster is 1.";
     Gauge ACTIVE_BROKER_COUNT "kafka.controller:type=KafkaController,name=ActiveBrokerCount" "Unfenced brokers.";
     Gauge FENCED_BROKER_COUNT "kafka.controller:type=KafkaController,name=FencedBrokerCount"
         "Registered brokers that are fenced.";
@@ -209,14 +209,14 @@ metrics! {
     Gauge RAFT_FETCH_RECORDS_RATE "kafka.server:type=raft-metrics[fetch-records-rate]"
         "Metadata records that this node got from the leader, per second.";
     Gauge RAFT_COMMIT_LATENCY_AVG "kafka.server:type=raft-metrics[commit-latency-avg]"
-        "Time until the decisions of this node were committed, in milliseconds on average.";
+        "Average time to commit the metadata records that this node wrote, in milliseconds.";
     Counter RAFT_REQUESTS "kafka.server:type=raft-channel-metrics[request-total]"
-        "Requests of this node to controllers, for votes and the metadata log.";
-    Counter RAFT_RESPONSES "kafka.server:type=raft-channel-metrics[response-total]" "Responses to these requests.";
+        "Raft requests that this node sent to controllers, for votes and the metadata log.";
+    Counter RAFT_RESPONSES "kafka.server:type=raft-channel-metrics[response-total]" "Raft responses received.";
     Counter RAFT_OUTGOING_BYTES "kafka.server:type=raft-channel-metrics[outgoing-byte-total]"
-        "Bytes of these requests.";
+        "Bytes of Raft requests sent.";
     Counter RAFT_INCOMING_BYTES "kafka.server:type=raft-channel-metrics[incoming-byte-total]"
-        "Bytes of the responses to them.";
+        "Bytes of Raft responses received.";
     Gauge METADATA_APPLIED_OFFSET "kafka.server:type=broker-metadata-metrics[last-applied-record-offset]"
         "Offset of the last metadata record that this broker has applied.";
 
@@ -224,7 +224,7 @@ metrics! {
     Summary REQUEST_QUEUE_TIME_MS "kafka.network:type=RequestMetrics,name=RequestQueueTimeMs"
         "Time that requests wait for memory or for earlier requests, in milliseconds.";
     Summary LOCAL_TIME_MS "kafka.network:type=RequestMetrics,name=LocalTimeMs"
-        "Time that requests are handled by this broker, in milliseconds.";
+        "Time that this broker spends handling requests, in milliseconds.";
     Summary REMOTE_TIME_MS "kafka.network:type=RequestMetrics,name=RemoteTimeMs"
         "Time that requests wait for other brokers or for records, in milliseconds.";
     Summary RESPONSE_QUEUE_TIME_MS "kafka.network:type=RequestMetrics,name=ResponseQueueTimeMs"
@@ -253,7 +253,7 @@ metrics! {
     Gauge BROKER_INFO "kafka_broker_info" "This broker, with its address.";
     Gauge TOPIC_PARTITIONS "kafka_topic_partitions" "Partitions of the topic. Reported by the leader of partition 0.";
     Gauge TOPIC_CURRENT_OFFSET "kafka_topic_partition_current_offset"
-        "End offset of the records that consumers can read. Reported by the leader, as all metrics of partitions.";
+        "End offset of the records that consumers can read. Reported by the leader, like all partition metrics.";
     Gauge TOPIC_OLDEST_OFFSET "kafka_topic_partition_oldest_offset" "First offset of the partition.";
     Gauge TOPIC_LEADER "kafka_topic_partition_leader" "Id of the partition's leader.";
     Gauge TOPIC_REPLICAS "kafka_topic_partition_replicas" "Replicas of the partition.";

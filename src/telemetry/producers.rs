@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 /// The maximum number of clients tracked per topic; the longest idle one is evicted.
 const MAX_PRODUCERS: usize = 50;
-/// The maximum length of a text from a client, in bytes.
+/// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
 /// The length of a window, in milliseconds. Rates cover the current and the previous window.
 const INTERVAL_MS: i64 = 30_000;
@@ -70,7 +70,7 @@ impl TopicProducers {
         producer.present.add(produced);
     }
 
-    /// Returns the clients, in no order.
+    /// Returns the clients, in no particular order.
     pub fn list(&self, now: Timestamp) -> Vec<TopicProducer> {
         let mut state = self.0.lock();
         state.advance(now);

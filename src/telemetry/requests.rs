@@ -1,4 +1,4 @@
-//! The times of requests, by API (`RequestMetrics`).
+//! Request latencies by API (`RequestMetrics`).
 
 use std::sync::{Arc, OnceLock};
 
@@ -7,21 +7,21 @@ use crate::{Histogram, Summary};
 /// The request latency of one API, broken down into consecutive stages.
 #[derive(Debug, Default)]
 pub struct RequestTimes {
-    /// From the arrival of the last byte until the request is handled: it waits for memory, or for earlier requests.
+    /// Time from the arrival of the last byte until handling starts, spent waiting for memory or earlier requests.
     pub request_queue: Histogram,
-    /// In the handler.
+    /// Time spent in the handler.
     pub local: Histogram,
-    /// Until the response is known: it waits for other brokers, or for records.
+    /// Time until a delayed response is ready, spent waiting for other brokers or for records.
     pub remote: Histogram,
-    /// Until it is the response's turn: earlier responses come first.
+    /// Time that the response waits for earlier responses to be sent.
     pub response_queue: Histogram,
-    /// Until the client's socket has taken the last byte.
+    /// Time spent writing the response to the socket.
     pub response_send: Histogram,
     /// The total over all stages.
     pub total: Histogram,
 }
 
-/// The times of all APIs. Each API has a slot, such as its key.
+/// The latencies of all APIs, indexed by a slot number that the caller chooses, usually the API key.
 #[derive(Debug)]
 pub struct RequestMetrics([OnceLock<Arc<RequestTimes>>; Self::SLOTS]);
 

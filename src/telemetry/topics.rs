@@ -16,11 +16,11 @@ pub struct TopicMetrics {
     pub bytes_in: Counter,
     /// Bytes of records to clients.
     pub bytes_out: Counter,
-    /// Appends of clients, one for each partition of a request.
+    /// Appends by clients, one for each partition of a request.
     pub produce_requests: Counter,
-    /// Appends of clients that failed.
+    /// Client appends that failed.
     pub failed_produce_requests: Counter,
-    /// Reads of clients and followers, one for each partition of a request.
+    /// Reads by clients and followers, one for each partition of a request.
     pub fetch_requests: Counter,
     /// Reads that failed.
     pub failed_fetch_requests: Counter,
@@ -41,7 +41,7 @@ pub struct BrokerTopicMetrics {
 #[derive(Debug, Default)]
 struct Topics {
     present: BTreeMap<String, Arc<TopicMetrics>>,
-    /// The sums of topics that have no partition here any more.
+    /// The totals of topics that no longer have a partition on this broker.
     ended: TopicMetrics,
 }
 
@@ -77,7 +77,7 @@ impl BrokerTopicMetrics {
     }
 
     /// Returns the counters of each topic, and their sums. Topics without a partition here are dropped, but remain in
-    /// the sums: these never decrease.
+    /// the sums, so that the sums never decrease.
     pub fn collect(&self) -> (Vec<(String, Arc<TopicMetrics>)>, TopicMetrics) {
         let mut guard = self.topics.lock();
         let Topics { present, ended } = &mut *guard;

@@ -11,7 +11,7 @@ use crate::reload::{Loaded, Reloading};
 use crate::settings::Settings;
 use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 
-/// The nodes that this node trusts, and the certificate that it shows to them.
+/// The TLS configuration for outgoing connections: the trust store, and the certificate that this node presents.
 #[derive(Clone, Debug)]
 pub struct ClientTls(Arc<Reloading<ClientConfig>>);
 

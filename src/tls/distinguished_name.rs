@@ -1,4 +1,4 @@
-//! The subject of a certificate as Java writes it (`X500Principal.getName`): by RFC 2253, with the most specific part
+//! The subject of a certificate in Java's format (`X500Principal.getName`): RFC 2253, with the most specific part
 //! first.
 
 use std::collections::BTreeSet;
@@ -21,7 +21,7 @@ const NAMES: &[(&str, &str)] = &[
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-/// Returns the subject of a certificate in DER; `None` if it is malformed.
+/// Returns the subject of a DER-encoded certificate; `None` if it is malformed.
 pub fn distinguished_name(certificate: &[u8]) -> Option<String> {
     let certificate = Certificate::from_der(certificate).ok()?;
     let subject = certificate.tbs_certificate().subject();
@@ -68,7 +68,7 @@ fn text(attribute: &AttributeTypeAndValue) -> Option<String> {
     }
 }
 
-/// Escapes special characters, and blanks at the start and the end.
+/// Escapes special characters, and leading and trailing spaces.
 fn escape(text: &str) -> String {
     let inner = text.trim_matches(|c: char| c == ' ' || c == '\r');
     let start = text.find(inner).unwrap_or(0);

@@ -5,7 +5,7 @@ use std::io;
 /// Why the TLS configuration of a listener cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// Keys contradict each other, or one is missing.
+    /// Settings contradict each other, or one is missing.
     #[error("{0}")]
     Settings(String),
     /// A file cannot be read.

@@ -1,4 +1,4 @@
-//! Documents from web servers, such as the keys that sign the tokens of OAUTHBEARER.
+//! A blocking HTTP(S) client, used to fetch OAUTHBEARER tokens and the keys that verify them (JWKS).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// This blocks for up to ten seconds.
 ///
 /// # Errors
-/// There is no such document, or it is larger than 1 MiB.
+/// The request fails, or the document is larger than 1 MiB.
 pub fn fetch(url: &str) -> Result<String, String> {
     let mut response = agent().get(url).call().map_err(|error| error.to_string())?;
     response.body_mut().with_config().limit(MAX_BYTES).read_to_string().map_err(|error| error.to_string())
@@ -75,7 +75,7 @@ mod tests {
                 let (mut client, _) = listener.accept().unwrap();
                 let read = client.read(&mut [0; 4_096]).unwrap();
                 assert!(read > 0);
-                // The client may leave early.
+                // The client may disconnect early.
                 let _ = write!(client, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
             }
         })

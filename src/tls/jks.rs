@@ -6,7 +6,7 @@ use pkcs8::der::{Decode, Reader, SliceReader};
 use sha1::{Digest, Sha1};
 
 pub(crate) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
-/// Text at the start of the hashed content.
+/// A fixed string that JKS puts between the password and the content when it computes the integrity hash.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
 /// Length of a SHA-1 hash and of the salt.
 const HASH: usize = 20;
@@ -19,11 +19,11 @@ pub(crate) struct Entries {
     pub(crate) trusted: Vec<Vec<u8>>,
 }
 
-/// A private key in Sun's own encryption.
+/// A private key encrypted with Sun's proprietary algorithm.
 #[derive(Debug)]
 pub(crate) struct EncryptedKey(Vec<u8>);
 
-/// Parses a key store, and verifies it if there is a password.
+/// Parses a key store, and checks its integrity if a password is given.
 pub(crate) fn parse(file: &[u8], password: Option<&str>) -> Result<Entries, &'static str> {
     let (content, hash) = file.split_last_chunk::<HASH>().ok_or("it is truncated")?;
     if let Some(password) = password

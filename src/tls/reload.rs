@@ -61,14 +61,15 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         }))
     }
 
-    /// Returns the present configuration. An invalid new one is logged, and the previous one stays in effect.
+    /// Returns the current TLS configuration, after reloading it if necessary. An invalid new configuration is logged,
+    /// and the previous one stays in effect.
     pub(crate) async fn current(self: &Arc<Self>) -> Arc<T> {
         let now = host::clock::uptime().0;
         let is_altered = !Arc::ptr_eq(&self.current.load().config, &self.config.load());
         if is_altered || now >= self.next_check.load(Relaxed) {
             self.next_check.store(now + CHECK_INTERVAL_MS, Relaxed);
             let this = self.clone();
-            // Other handshakes continue with the present configuration meanwhile.
+            // Other handshakes continue with the current configuration meanwhile.
             let _ = host::task::blocking(move || this.reload_if_changed()).await;
         }
         self.current.load().loaded.tls.clone()
@@ -89,7 +90,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         let loaded = match read {
             Ok(loaded) => {
                 if loaded.certificate != before.loaded.certificate {
-                    tracing::info!(listener, "the certificate was exchanged");
+                    tracing::info!(listener, "the certificate was reloaded");
                 }
                 loaded
             }

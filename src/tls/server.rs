@@ -11,7 +11,7 @@ use crate::reload::{Loaded, Reloading};
 use crate::settings::Settings;
 use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 
-/// The certificate of a listener, and the clients that it trusts.
+/// The TLS configuration of a listener: its certificate, and the trust store for client certificates.
 #[derive(Clone, Debug)]
 pub struct ServerTls(Arc<Reloading<ServerConfig>>);
 

@@ -11,15 +11,15 @@ use x509_cert::Certificate;
 use crate::settings::Settings;
 use crate::{TlsError, jks, pem};
 
-/// This node's certificate.
+/// This node's private key and certificate chain.
 pub(crate) struct KeyEntry {
-    /// The certificate, followed by those that signed it.
+    /// The certificate, followed by its issuers.
     pub(crate) chain: Vec<CertificateDer<'static>>,
     pub(crate) key: PrivateKeyDer<'static>,
 }
 
 impl KeyEntry {
-    /// Takes a key in PKCS#8.
+    /// Creates an entry. `key` is the private key in PKCS#8 format.
     fn new(chain: Vec<CertificateDer<'static>>, key: Vec<u8>) -> Self {
         let completed = chain.first().and_then(|certificate| with_public_key(&key, certificate));
         Self { chain, key: PrivateKeyDer::Pkcs8(completed.unwrap_or(key).into()) }
@@ -38,7 +38,7 @@ fn with_public_key(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     PrivateKeyInfoRef::new(info.algorithm, OctetStringRef::new(&completed).ok()?).to_der().ok()
 }
 
-/// Returns this node's certificate, if there is one.
+/// Loads this node's private key and certificate chain; `None` if no key store is configured.
 pub(crate) fn key_entry(settings: &Settings<'_>) -> Result<Option<KeyEntry>, TlsError> {
     let is_pem = settings.text("ssl.keystore.type") == Some("PEM");
     let (location, password) = (settings.text("ssl.keystore.location"), settings.text("ssl.keystore.password"));
@@ -83,7 +83,7 @@ pub(crate) fn key_entry(settings: &Settings<'_>) -> Result<Option<KeyEntry>, Tls
     }
 }
 
-/// Returns the trusted certificates, if there are any.
+/// Loads the trusted certificates; `None` if no trust store is configured.
 pub(crate) fn trusted(settings: &Settings<'_>) -> Result<Option<Vec<CertificateDer<'static>>>, TlsError> {
     let is_pem = settings.text("ssl.truststore.type") == Some("PEM");
     let (location, password) = (settings.text("ssl.truststore.location"), settings.text("ssl.truststore.password"));

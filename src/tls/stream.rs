@@ -1,4 +1,4 @@
-//! An encrypted stream in two halves, for two tasks.
+//! An encrypted stream split into a read half and a write half, which separate tasks may use.
 
 use std::io::{self, BufRead, ErrorKind, IoSlice, Write};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub struct TlsStream {
     pub read: ReadHalf,
     /// The sending direction.
     pub write: WriteHalf,
-    /// The certificate of the peer in DER, if it has shown one.
+    /// The certificate of the peer in DER, if it presented one.
     pub certificate: Option<Vec<u8>>,
 }
 
@@ -33,7 +33,7 @@ pub struct TlsStream {
 #[derive(Debug)]
 pub struct ReadHalf {
     socket: host::net::ReadHalf,
-    /// Received bytes that are not decrypted yet. Empty unless `decrypted` is positive.
+    /// Received bytes that are not decrypted yet.
     received: BytesMut,
     /// Number of decrypted bytes that are not read yet.
     decrypted: usize,
@@ -120,7 +120,7 @@ impl TlsSession {
 }
 
 impl ReadHalf {
-    /// Waits until [`Self::read`] may return something, so that no buffer is needed meanwhile. May return spuriously;
+    /// Waits until the stream is readable, so that an idle connection needs no buffer. May return spuriously;
     /// cancel-safe.
     pub async fn readable(&self) -> io::Result<()> {
         if self.decrypted == 0 && !self.has_ended { self.socket.readable().await } else { Ok(()) }
@@ -175,7 +175,7 @@ impl ReadHalf {
         }
     }
 
-    /// Decrypts received bytes, until some can be read or none are left.
+    /// Decrypts received bytes, until some plaintext is available or the input is used up.
     fn decrypt(&mut self) -> io::Result<()> {
         let mut tls = self.session.tls.lock();
         while self.decrypted == 0 && !self.received.is_empty() && !self.has_ended {
@@ -225,7 +225,7 @@ impl WriteHalf {
         self.0.socket.shutdown(how);
     }
 
-    /// Announces the end of the stream.
+    /// Sends the `close_notify` alert, which marks the end of the stream.
     pub(crate) fn close_notify(&self) {
         // Skip the alert if a write is in progress: the peer could not parse it after a partial record.
         if let Ok(_sending) = self.0.sending.try_lock() {

@@ -16,7 +16,7 @@ const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/");
 const TRUST: [(&str, &str); 2] = [("ssl.truststore.location", "trust.p12"), ("ssl.truststore.password", "changeit")];
 const P12: [(&str, &str); 2] = [("ssl.keystore.location", "broker.p12"), ("ssl.keystore.password", "changeit")];
 
-/// Returns a configuration of the listener `TLS`. Values that end like a file are in the folder of key stores.
+/// Returns a configuration of the listener `TLS`. The values of `*.location` keys are relative to [`STORES`].
 fn config(settings: &[(&str, &str)]) -> SharedConfig {
     let mut all = preset::single_node();
     all.insert("listener.security.protocol.map".into(), "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,TLS:SSL".into());
@@ -189,7 +189,7 @@ async fn a_changed_certificate_is_used_without_a_restart() {
     assert_eq!(shown().await.unwrap(), old);
     let new = write_certificate(&server_file, "broker");
     assert_eq!(shown().await.unwrap(), new);
-    // Probably a mistake: the previous one stays in use, which the client does not trust.
+    // A changed subject is rejected: the server keeps its previous certificate, which the client no longer trusts.
     write_certificate(&server_file, "somebody else");
     assert!(shown().await.is_err());
 }

@@ -28,7 +28,7 @@ fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, Erro
     Ok(roots.into())
 }
 
-/// Returns the verifier of a listener. A client certificate is optional unless `is_required`.
+/// Returns the verifier for client certificates. A client certificate is optional unless `is_required`.
 pub(crate) fn of_clients(
     trusted: Vec<CertificateDer<'static>>,
     is_required: bool,

@@ -21,7 +21,7 @@ use arguments::{AddArgs, FilterArgs};
 /// The commands of `ottla acl`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Lists ACLs. With a resource, all that apply to it.
+    /// Lists ACLs. If a resource is given, lists every ACL that applies to it.
     List(FilterArgs),
     /// Adds ACLs.
     Add {
@@ -31,7 +31,7 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Removes ACLs: all that match the options.
+    /// Removes all ACLs that match the options.
     Remove {
         #[command(flatten)]
         filter: FilterArgs,

@@ -61,7 +61,7 @@ pub struct ListedBroker {
     pub leaders: usize,
     /// The number of its replicas.
     pub replicas: usize,
-    /// The size of its logs in bytes; missing if it does not respond.
+    /// The size of its logs in bytes; null if the broker is fenced or does not respond.
     pub log_bytes: Option<i64>,
 }
 

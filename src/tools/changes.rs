@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::error::{ErrorReport, ToolError};
 use crate::report::Report;
 
-/// The outcome of a command for each thing that it changes.
+/// The outcome of a command for each resource that it changes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct Changes {
     /// True if nothing was changed, because of `--dry-run`.
@@ -17,15 +17,15 @@ pub struct Changes {
 /// The result for one resource.
 #[derive(Debug, Serialize, JsonSchema)]
 struct Change {
-    /// Its name, such as that of a topic.
+    /// The resource name, such as a topic name.
     name: String,
-    /// Why it was not changed.
+    /// The error, if the change failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<ErrorReport>,
 }
 
 impl Changes {
-    /// Starts the list.
+    /// Creates an empty list of results.
     pub fn new(is_dry_run: bool) -> Self {
         Self { is_dry_run, changes: Vec::new() }
     }
@@ -36,7 +36,7 @@ impl Changes {
         self.changes.push(Change { name: name.into(), error });
     }
 
-    /// Returns the output. `done` is what happened to each, such as `created`.
+    /// Returns the output. `done` is the word printed for each successful change, such as `created`.
     pub fn report(self, done: &str) -> Report {
         let (prefix, suffix) = if self.is_dry_run { ("would be ", " (dry run)") } else { ("", "") };
         let line = |change: &Change| match &change.error {

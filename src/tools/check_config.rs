@@ -39,12 +39,12 @@ pub struct ConfigCheck {
     findings: Vec<FindingReport>,
 }
 
-/// Something that should be changed.
+/// A problem found in the file.
 #[derive(Debug, Serialize, JsonSchema)]
 struct FindingReport {
     /// `invalid`, `unknown`, `deprecated` or `no effect`.
     kind: &'static str,
-    /// Missing if the finding is about several keys.
+    /// The configuration key; null if the finding concerns several keys.
     key: Option<String>,
     message: String,
 }

@@ -25,7 +25,7 @@ pub const TIMEOUT_MS: i32 = 30_000;
 /// The retry backoff while the cluster elects a leader or a coordinator.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A cluster. Requests are sent in the newest version that both sides support.
+/// A client for a cluster. Requests are sent in the newest version that both sides support.
 #[derive(Debug)]
 pub struct Cluster {
     channel: ChannelBuilder,
@@ -35,7 +35,7 @@ pub struct Cluster {
     /// The addresses of the brokers, by node id.
     brokers: BTreeMap<i32, (String, u16)>,
     connections: BTreeMap<i32, Connection>,
-    /// Updated by [`Cluster::metadata`].
+    /// The cached partition leaders, updated by [`Cluster::metadata`].
     pub(crate) leaders: LeaderCache,
 }
 
@@ -74,8 +74,8 @@ impl Cluster {
         })
     }
 
-    /// Sends a request to the broker of the first connection. If the connection is broken, it connects to another broker
-    /// and repeats the request once, as Kafka's admin client does.
+    /// Sends a request to the bootstrap broker. If the connection is broken, reconnects to the first reachable broker
+    /// and retries once, as Kafka's admin client does.
     ///
     /// # Errors
     /// No broker can be reached or responds in time, or they support no common version.
@@ -91,7 +91,7 @@ impl Cluster {
         }
     }
 
-    /// Sends a request to a broker. If an earlier connection was closed meanwhile, it opens another one.
+    /// Sends a request to a broker. If the cached connection is broken, reconnects and retries once.
     ///
     /// # Errors
     /// The cluster has no such broker, or as for [`Cluster::call`].
@@ -115,7 +115,7 @@ impl Cluster {
         }
     }
 
-    /// Opens another connection to a broker.
+    /// Opens a new, uncached connection to a broker.
     ///
     /// # Errors
     /// The cluster has no such broker, or it cannot be reached.
@@ -126,7 +126,7 @@ impl Cluster {
         connection.inspect_err(|_| drop(self.brokers.remove(&id)))
     }
 
-    /// Returns the metadata of topics.
+    /// Sends a Metadata request, and caches the broker addresses and partition leaders in the response.
     ///
     /// # Errors
     /// As for [`Cluster::call`].
@@ -262,7 +262,7 @@ pub async fn call<R: ClientRequest>(connection: &mut Connection, request: &R) ->
 }
 
 fn port(port: i32) -> Result<u16, ToolError> {
-    u16::try_from(port).map_err(|_| ToolError::Connection(format!("a broker has the port {port}")))
+    u16::try_from(port).map_err(|_| ToolError::Connection(format!("a broker advertises the invalid port {port}")))
 }
 
 /// Returns the deadline for a request, or a series of retries, that starts now.

@@ -35,7 +35,7 @@ enum Command {
 /// `--`.
 ///
 /// # Errors
-/// The arguments are invalid, or the command fails as a whole. Failures of its parts are in the output.
+/// The arguments are invalid, or the command fails as a whole. Per-resource failures are in the report.
 pub async fn run(mut cluster: Cluster, words: &[String]) -> Result<Report, ToolError> {
     let command = Command::try_parse_from(words).map_err(|error| {
         let message = error.to_string();

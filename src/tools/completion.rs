@@ -1,6 +1,7 @@
 //! `ottla completion`, and the names of topics and groups that shells complete.
 //!
-//! The shell calls `ottla` with [`VARIABLE`] set and the words of the command line. [`complete`] prints the candidates then.
+//! The shell calls `ottla` with [`VARIABLE`] set and the words of the command line. [`complete`] then prints the
+//! candidates.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -41,7 +42,7 @@ impl CompletionArgs {
     }
 }
 
-/// Prints candidates and ends the program, if a shell has called it for them.
+/// Prints completion candidates and exits if the shell requested them; otherwise does nothing.
 pub fn complete(command: fn() -> clap::Command) {
     CompleteEnv::with_factory(command).var(VARIABLE).complete();
 }
@@ -85,7 +86,7 @@ fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>)
     names.into_iter().flatten().flatten().map(CompletionCandidate::new).collect()
 }
 
-/// Returns the value of an option, which follows its name. Bash splits words at colons.
+/// Returns the value that follows an option. Rejoins `HOST:PORT`, which Bash splits at the colon.
 fn option(words: &[String], names: &[&str]) -> Option<String> {
     let at = words.iter().position(|word| names.contains(&word.as_str()))?;
     let mut rest = words.get(at + 1..)?;

@@ -42,10 +42,10 @@ pub enum Command {
         /// The configurations.
         #[arg(value_name = "KEY=VALUE", value_parser = options::key_value, required_unless_present = "file")]
         configs: Vec<(String, String)>,
-        /// A properties file with configurations; those of the command line win.
+        /// A properties file with configurations; values on the command line take precedence.
         #[arg(long, value_name = "FILE")]
         file: Option<PathBuf>,
-        /// Only checks whether they could be set.
+        /// Only checks whether the configurations could be set.
         #[arg(long)]
         dry_run: bool,
     },
@@ -56,7 +56,7 @@ pub enum Command {
         /// The keys.
         #[arg(value_name = "KEY", required = true)]
         keys: Vec<String>,
-        /// Only checks whether they could be removed.
+        /// Only checks whether the configurations could be removed.
         #[arg(long)]
         dry_run: bool,
     },
@@ -132,19 +132,19 @@ pub struct ConfigList {
     configs: Vec<Config>,
 }
 
-/// The value of a key.
+/// A configuration entry.
 #[derive(Debug, Serialize, JsonSchema)]
 struct Config {
     /// The resource, such as `topic orders`.
     resource: String,
     key: String,
-    /// Missing if it is secret or null.
+    /// The value; null if it is secret or not set.
     value: Option<String>,
     /// Kafka's name of the source, such as `DYNAMIC_TOPIC_CONFIG`.
     source: &'static str,
 }
 
-/// The sources of values (`ConfigEntry.ConfigSource`), by their numbers in responses.
+/// The sources of values (`ConfigEntry.ConfigSource`), indexed by their protocol ids.
 const SOURCES: [&str; 9] = [
     "UNKNOWN",
     "DYNAMIC_TOPIC_CONFIG",

@@ -1,7 +1,8 @@
 //! `ottla consume` (`ConsoleConsumer`).
 //!
-//! [`Position`] says where to start and to end, the [`Fetcher`] has one request in flight to each leader, and a [`Format`]
-//! writes the records of each response. Partitions are read in parallel, so only the records of one partition are in order.
+//! [`Position`] says where to start and to end, the [`Fetcher`] has one request in flight to each leader, and a
+//! [`Format`] writes the records of each response. Partitions are read in parallel, so records are ordered only within
+//! a partition.
 
 mod fetched;
 pub mod fetcher;
@@ -34,8 +35,8 @@ pub struct ConsumeArgs {
     /// `--from` applies to partitions without a committed offset.
     #[arg(long, short, value_name = "GROUP", conflicts_with = "until", add = completion::groups())]
     group: Option<String>,
-    /// The first record of each partition: earliest, latest, an offset, -10 for the last ten, @2026-01-31T12:00:00 for a
-    /// time, or @2h for two hours ago.
+    /// The start position in each partition: earliest, latest, an offset, -10 for the last ten, @2026-01-31T12:00:00
+    /// for a time, or @2h for two hours ago.
     #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true)]
     from: Position,
     /// The same as `--from earliest`.
@@ -44,7 +45,7 @@ pub struct ConsumeArgs {
     /// Stops at this position, given as for `--from`; `latest` is the current end. By default, waits for more records.
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     until: Option<Position>,
-    /// Ends after this number of records.
+    /// Exits after this many records.
     #[arg(long, value_name = "NUMBER")]
     max_messages: Option<u64>,
     /// The text for each record: %t topic, %p partition, %o offset, %T timestamp, %k key, %v value, %h headers, and
@@ -56,7 +57,7 @@ pub struct ConsumeArgs {
     isolation_level: IsolationLevel,
 }
 
-/// The records that consumers get (`isolation.level`).
+/// The consumer's `isolation.level`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 #[value(rename_all = "snake_case")]
 enum IsolationLevel {

@@ -1,4 +1,4 @@
-//! Why a command fails, and its exit code.
+//! Command errors and their exit codes.
 
 use std::path::Path;
 
@@ -17,7 +17,7 @@ pub enum ToolError {
     /// A response has an error code.
     #[error("{}", text(*.code, .message.as_deref()))]
     Kafka {
-        /// Kafka's number of the error.
+        /// The Kafka error code.
         code: i16,
         /// The broker's explanation.
         message: Option<String>,
@@ -46,12 +46,12 @@ pub struct FailedCommand {
 }
 
 impl ToolError {
-    /// Makes the error with this code.
+    /// Creates an error with this Kafka error code.
     pub fn kafka(code: ErrorCode, message: impl Into<String>) -> Self {
         Self::Kafka { code: code.code(), message: Some(message.into()) }
     }
 
-    /// Returns true if another attempt may succeed: a broker is gone, or [`is_transient`].
+    /// Returns true if a retry may succeed: for connection errors, and for codes that [`is_transient`] accepts.
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Usage(_) | Self::Login(_) => false,

@@ -20,7 +20,7 @@ pub enum Command {
     List(list::ListArgs),
     /// Shows the members of groups, their committed offsets and their lag.
     Describe(describe::DescribeArgs),
-    /// Moves the committed offsets of a group that has no members.
+    /// Resets the committed offsets of a group that has no members.
     Seek(seek::SeekArgs),
     /// Deletes groups that have no members.
     Delete(delete::DeleteArgs),

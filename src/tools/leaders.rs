@@ -23,7 +23,7 @@ pub const EARLIEST: i64 = -2;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicPartitions {
     topic: String,
-    /// `None` for all.
+    /// The partition numbers; `None` means all partitions.
     partitions: Option<Vec<i32>>,
 }
 
@@ -40,13 +40,13 @@ impl std::str::FromStr for TopicPartitions {
     }
 }
 
-/// Returns the topics that arguments name; `None` if one names only some partitions.
+/// Returns the topics named in `arguments`; `None` if any argument lists specific partitions.
 pub fn whole_topics(arguments: &[TopicPartitions]) -> Option<Vec<String>> {
     let topic = |argument: &TopicPartitions| argument.partitions.is_none().then(|| argument.topic.clone());
     arguments.iter().map(topic).collect::<Option<BTreeSet<_>>>().map(|topics| topics.into_iter().collect())
 }
 
-/// Returns topics by name; without names all of them.
+/// Returns the metadata of the named topics, or of all topics if `names` is empty.
 ///
 /// # Errors
 /// A topic does not exist, or the client may not see it.
@@ -73,7 +73,7 @@ pub fn name(topic: &MetadataResponseTopic) -> TopicName {
     topic.name.as_ref().map_or_else(|| "".into(), |name| name.as_str().into())
 }
 
-/// Returns the partitions that arguments name.
+/// Resolves `TOPIC[:PARTITION,...]` arguments to partitions.
 ///
 /// # Errors
 /// A topic or partition does not exist.
@@ -224,7 +224,7 @@ pub async fn list_offsets(
     call_leaders(cluster, timestamps.keys().cloned(), request, results).await
 }
 
-/// Returns the same timestamp for each partition, as [`list_offsets`] takes it.
+/// Maps each partition to the same timestamp, as input for [`list_offsets`].
 pub fn at<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
     timestamp: i64,

@@ -1,4 +1,4 @@
-//! `ottla log`: the files of logs, without a broker (`DumpLogSegments`).
+//! `ottla log`: inspects log files without a broker (`DumpLogSegments`).
 
 mod decode;
 mod dump;

@@ -89,7 +89,7 @@ pub fn key_value(text: &str) -> Result<(String, String), String> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-/// Returns true if `filter` contains `value` or is empty.
+/// Returns true if `filter` is empty or contains `value`, ignoring case.
 pub fn is_selected(value: &str, filter: &[String]) -> bool {
     filter.is_empty() || filter.iter().any(|selected| selected.eq_ignore_ascii_case(value))
 }

@@ -48,10 +48,10 @@ impl ClusterCommand for Command {
 /// The options that select partitions.
 #[derive(Debug, clap::Args)]
 pub struct Selection {
-    /// A topic; may be repeated. Without one, all topics.
+    /// A topic; may be repeated. The default is all topics.
     #[arg(long, value_name = "TOPIC")]
     pub topic: Vec<String>,
-    /// Partitions of the topic; without them, all.
+    /// Partitions of the topic; all partitions by default.
     #[arg(long, value_name = "NUMBER,...", value_delimiter = ',', requires = "topic")]
     pub partition: Vec<i32>,
 }

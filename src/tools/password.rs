@@ -7,10 +7,10 @@ use host::terminal::HiddenInput;
 
 use crate::error::ToolError;
 
-/// Reads a new password: from the terminal twice, without showing it, or else the first line of the standard input.
+/// Reads a new password. On a terminal, prompts twice with echo off; otherwise reads the first line of stdin.
 ///
 /// # Errors
-/// The password is empty, or is typed differently the second time. The standard input cannot be read.
+/// The password is empty, the two inputs differ, or stdin cannot be read.
 pub async fn read(user: &str) -> Result<String, ToolError> {
     let password = match HiddenInput::start().map_err(unreadable)? {
         None => line().await?,
@@ -48,7 +48,7 @@ fn prompt(text: &str) -> Result<(), ToolError> {
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(unreadable)
 }
 
-/// Reads a line on a thread that may block, so that signals are seen.
+/// Reads a line on a blocking thread, so that signals can be handled meanwhile.
 async fn line() -> Result<String, ToolError> {
     let read = host::task::blocking(|| {
         let mut line = String::new();

@@ -55,10 +55,10 @@ pub struct ProduceArgs {
     /// The replicas that must have a record before it counts as written: `all` in-sync ones, or `1`, the leader.
     #[arg(long, default_value = "all", value_parser = acks, allow_negative_numbers = true)]
     acks: i16,
-    /// The partition for all records. By default the key decides, as in Kafka's Java client.
+    /// The partition for all records. By default records are partitioned by key, as in Kafka's Java client.
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// The largest batch in bytes, before compression. It must not exceed the topic's `max.message.bytes`.
+    /// The maximum batch size in bytes, before compression. It must not exceed the topic's `max.message.bytes`.
     #[arg(long, value_name = "BYTES", default_value_t = 512 << 10)]
     batch_size: usize,
 }

@@ -29,7 +29,7 @@ pub enum Command {
         /// connection_creation_rate for an address.
         #[arg(value_name = "KEY=VALUE", value_parser = options::key_value, required = true)]
         quotas: Vec<(String, String)>,
-        /// Only checks whether they could be set.
+        /// Only checks whether the quotas could be set.
         #[arg(long)]
         dry_run: bool,
     },
@@ -40,7 +40,7 @@ pub enum Command {
         /// The keys.
         #[arg(value_name = "KEY")]
         keys: Vec<String>,
-        /// Only checks whether they could be removed.
+        /// Only checks whether the quotas could be removed.
         #[arg(long)]
         dry_run: bool,
     },
@@ -114,7 +114,7 @@ pub struct QuotaList {
 /// A quota.
 #[derive(Debug, Serialize, JsonSchema)]
 struct ListedQuota {
-    /// The clients that it is for.
+    /// The entity to which the quota applies.
     entity: Vec<EntityPart>,
     key: String,
     value: f64,

@@ -15,19 +15,19 @@ pub struct Report {
 }
 
 impl Report {
-    /// Makes the output of a command. `text` has the lines for people; `json` must be an object.
+    /// Creates a report. `text` is the human-readable output; `json` must be an object.
     pub fn new<T: Serialize + JsonSchema>(text: impl Into<String>, json: &T) -> Self {
         // Serialization fails only for maps with non-string keys.
         let json = serde_json::to_value(json).unwrap_or_default();
         Self { text: text.into(), json, has_failures: false }
     }
 
-    /// Returns the output of a command that has printed everything itself.
+    /// Returns an empty report, for a command that has already printed its output.
     pub fn printed() -> Self {
         Self { text: String::new(), json: Value::Null, has_failures: false }
     }
 
-    /// Marks the command as failed, or failed in part. The report has the errors.
+    /// Marks the command as fully or partly failed if `has_failures` is true, which makes the exit code 1.
     pub fn failed_if(mut self, has_failures: bool) -> Self {
         self.has_failures = has_failures;
         self
@@ -71,7 +71,7 @@ fn print(text: &str) {
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.write_all(end.as_bytes()));
 }
 
-/// A table for people: left-aligned columns, two spaces between them, `-` for an empty cell.
+/// A text table: left-aligned columns, two spaces between them, `-` for an empty cell.
 #[derive(Debug)]
 pub struct Table {
     rows: Vec<Vec<String>>,

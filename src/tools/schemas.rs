@@ -1,5 +1,5 @@
-//! The JSON Schemas of what commands print with `--json`, in `docs/json-schemas.json`. `src/cli/tests/tools/json.rs` compares the
-//! commands with them.
+//! The JSON Schemas of what commands print with `--json`, in `docs/json-schemas.json`. `src/cli/tests/tools/json.rs`
+//! validates the actual output against them.
 //!
 //! After an intended change: `UPDATE_EXPECT=1 cargo test -p tools schemas`.
 

@@ -2,11 +2,11 @@
 
 use chrono::{DateTime, SecondsFormat};
 
-/// Parses a time as Kafka's tools do: `2026-01-31T12:00:00.000`, in UTC unless an offset follows. The time may be left out.
-/// Returns milliseconds since the Unix epoch.
+/// Parses a time as Kafka's tools do: `2026-01-31T12:00:00.000`, in UTC unless an offset follows. The time of day is
+/// optional. Returns milliseconds since the Unix epoch.
 ///
 /// # Errors
-/// The text has another format.
+/// The format is invalid.
 pub fn parse_datetime(text: &str) -> Result<i64, String> {
     let (date, time) = text.split_once('T').unwrap_or((text, "00:00:00"));
     let zone = if time.contains(['+', '-', 'Z']) { "" } else { "Z" };
@@ -17,7 +17,7 @@ pub fn parse_datetime(text: &str) -> Result<i64, String> {
 /// Parses a duration: `P1DT2H` as in Kafka's tools, or shorter `1d2h`. The units are d, h, m and s. Returns milliseconds.
 ///
 /// # Errors
-/// The text has another format.
+/// The format is invalid.
 pub fn parse_duration(text: &str) -> Result<i64, String> {
     let invalid = || format!("{text} is not a duration such as 2h30m or PT2H30M");
     let mut total = 0_i64;
@@ -44,7 +44,7 @@ pub fn parse_duration(text: &str) -> Result<i64, String> {
     if is_complete { Ok(total) } else { Err(invalid()) }
 }
 
-/// Returns a time in UTC; empty if it is out of range.
+/// Formats milliseconds since the Unix epoch as a UTC time; empty if it is out of range.
 pub fn format_datetime(ms: i64) -> String {
     DateTime::from_timestamp_millis(ms).map_or_else(String::new, |at| at.to_rfc3339_opts(SecondsFormat::Millis, true))
 }

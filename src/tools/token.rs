@@ -21,7 +21,7 @@ use crate::report::{Report, Table};
 /// The commands of `ottla token`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Creates a token. Its id and its HMAC are user name and password for SCRAM.
+    /// Creates a token. Its id and HMAC serve as the SCRAM user name and password.
     Create {
         /// The owner of the token, such as User:alice; by default, the principal that creates it.
         #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
@@ -29,7 +29,7 @@ pub enum Command {
         /// A principal that may renew the token, besides the owner; may be repeated.
         #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
         renewer_principal: Vec<KafkaPrincipal>,
-        /// The time until the token can no longer be renewed, in milliseconds; -1 is the maximum of the broker.
+        /// The time until the token can no longer be renewed, in milliseconds; -1 uses the broker's maximum.
         #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
         max_life_time_period: i64,
     },
@@ -43,7 +43,7 @@ pub enum Command {
     Renew {
         /// The HMAC of the token.
         hmac: String,
-        /// The time until it expires, in milliseconds; -1 is the default of the broker.
+        /// The time until it expires, in milliseconds; -1 uses the broker's default.
         #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
         renew_time_period: i64,
     },

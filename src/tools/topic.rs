@@ -48,10 +48,10 @@ pub struct CreateArgs {
     /// The names of the topics.
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// The number of partitions; -1 is the default of the cluster.
+    /// The number of partitions; -1 uses the cluster default.
     #[arg(long, short, default_value_t = -1, allow_negative_numbers = true)]
     partitions: i32,
-    /// The number of replicas of each partition; -1 is the default of the cluster.
+    /// The number of replicas of each partition; -1 uses the cluster default.
     #[arg(long, short, default_value_t = -1, allow_negative_numbers = true)]
     replication_factor: i16,
     /// A configuration of the topics; may be repeated.
@@ -90,7 +90,7 @@ pub struct ListedTopic {
     pub partitions: usize,
     /// The number of replicas of partition 0.
     pub replication_factor: usize,
-    /// True for topics of Kafka itself, such as `__consumer_offsets`.
+    /// True for Kafka's internal topics, such as `__consumer_offsets`.
     pub is_internal: bool,
 }
 

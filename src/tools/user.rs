@@ -1,4 +1,4 @@
-//! `ottla user`: the users of SCRAM (`ConfigCommand --entity-type users`, KIP-554).
+//! `ottla user`: SCRAM users (`ConfigCommand --entity-type users`, KIP-554).
 
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -33,7 +33,7 @@ pub enum Command {
         /// The users.
         #[arg(value_name = "USER", required = true)]
         users: Vec<String>,
-        /// Only this mechanism; without it, all.
+        /// Deletes only the credentials for this mechanism; by default, those for all mechanisms.
         #[arg(long, value_parser = mechanism)]
         mechanism: Option<ScramMechanism>,
     },
@@ -78,7 +78,7 @@ pub struct UserList {
     users: Vec<ListedUser>,
 }
 
-/// A mechanism of a user.
+/// A user's credential for one SCRAM mechanism.
 #[derive(Debug, Serialize, JsonSchema)]
 struct ListedUser {
     name: String,
@@ -97,7 +97,7 @@ async fn list(cluster: &mut Cluster, users: &[String]) -> Result<Report, ToolErr
     Ok(Report::new(table.to_string(), &UserList { users }))
 }
 
-/// Returns the mechanisms of these users, or of all.
+/// Returns one entry per user and mechanism; for all users if `users` is empty.
 async fn read(cluster: &mut Cluster, users: &[String]) -> Result<Vec<ListedUser>, ToolError> {
     let names = users.iter().map(|name| UserName::default().with_name(string(name))).collect();
     let request = DescribeUserScramCredentialsRequest::default().with_users((!users.is_empty()).then_some(names));

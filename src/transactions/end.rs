@@ -25,7 +25,8 @@ impl Transactions {
         }
     }
 
-    /// Returns `None` if a new producer id is needed but none is available.
+    /// Ends the transaction and returns the producer id and epoch for the next one. Returns `None` if a new producer id
+    /// is needed but none is available.
     fn try_end(
         &mut self,
         state: &State,

@@ -18,8 +18,8 @@ pub enum Event {
         /// The request.
         request: Request,
     },
-    /// Producer ids for this coordinator alone: the result of [`Effect::AllocateProducerIds`]. Empty if none could be
-    /// allocated.
+    /// A block of producer ids reserved for this coordinator: the result of [`Effect::AllocateProducerIds`]. Empty if
+    /// none could be allocated.
     ProducerIds(Range<i64>),
     /// The result of [`Effect::WriteMarkers`].
     MarkersWritten(MarkerResults),
@@ -107,17 +107,17 @@ pub struct EndTxn {
 /// The response to a [`Request`].
 #[derive(Clone, Debug)]
 pub enum Response {
-    /// To InitProducerId.
+    /// InitProducerId: the producer id and epoch.
     InitProducerId(Result<ProducerIdAndEpoch, ErrorCode>),
-    /// To AddPartitionsToTxn and AddOffsetsToTxn: an error code for all partitions.
+    /// AddPartitionsToTxn and AddOffsetsToTxn: one error code for all partitions.
     AddPartitions(ErrorCode),
-    /// To a broker's AddPartitionsToTxn: an error code for each partition.
+    /// A broker's AddPartitionsToTxn: an error code for each partition.
     VerifyPartitions(BTreeMap<TopicPartition, ErrorCode>),
-    /// To EndTxn: the producer id and epoch for the next transaction, sent only under transaction version 2.
+    /// EndTxn: the producer id and epoch for the next transaction, sent only under transaction version 2.
     EndTxn(Result<ProducerIdAndEpoch, ErrorCode>),
-    /// To DescribeTransactions; `None` if the transactional id is unknown.
+    /// DescribeTransactions: the latest transaction; `None` if the transactional id is unknown.
     Describe(Option<Arc<Transaction>>),
-    /// To ListTransactions.
+    /// ListTransactions: a snapshot of all transactions, for the caller to filter.
     List(State),
 }
 
@@ -146,7 +146,7 @@ pub struct MarkerRequest {
     pub producer: ProducerIdAndEpoch,
     /// True to commit, false to abort.
     pub commit: bool,
-    /// The partitions that lack their marker.
+    /// The partitions that still need the marker.
     pub partitions: BTreeSet<TopicPartition>,
     /// The transaction version.
     pub version: TransactionVersion,

@@ -28,7 +28,8 @@ impl Transactions {
         }
     }
 
-    /// Returns `None` if a new producer id is needed but none is available.
+    /// Initializes the producer and returns its id and epoch. Returns `None` if a new producer id is needed but none is
+    /// available.
     fn try_init(
         &mut self,
         state: &State,

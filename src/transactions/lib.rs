@@ -1,5 +1,5 @@
 //! Transaction coordination (Kafka's `transaction-coordinator` module, KIP-98, KIP-890): producer ids and epochs, open
-//! transactions, and their ends.
+//! transactions, and their commits and aborts.
 //!
 //! [`Transactions`] is the coordinator of one partition of `__transaction_state`, as a [`Machine`]. It reads no clock
 //! and sends nothing: events go in, records and effects come out. [`machine::Shard`] drives it:
@@ -304,7 +304,7 @@ impl Transactions {
         }
     }
 
-    /// Sets the timer that the state of a transaction requires, and writes its markers.
+    /// Resumes a transaction: starts its timeout if it is ongoing, or writes its missing markers if it is prepared.
     fn resume(&mut self, id: &TransactionalId, transaction: &Arc<Transaction>, out: &mut Decision) {
         match transaction.state {
             TransactionState::Ongoing => self.set_timeout(id, transaction, out),
@@ -313,7 +313,7 @@ impl Transactions {
         }
     }
 
-    /// Handles the timer of a transaction: it timed out, or its markers are due again.
+    /// Handles the timer of a transaction: it timed out, or its marker writes are due for a retry.
     fn on_timer(&mut self, state: &State, id: &TransactionalId, out: &mut Decision) {
         let Some(transaction) = state.get(id) else { return };
         if transaction.state != TransactionState::Ongoing {

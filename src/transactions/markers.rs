@@ -12,8 +12,7 @@ const BACKOFF_MS: i64 = 100;
 /// The time after which markers are written again if there was no result, in milliseconds.
 const LOST_MS: i64 = 60_000;
 
-/// Partitions that lack the marker of their transaction, by transactional id. An id whose last transaction is complete
-/// has none.
+/// The partitions that still need a marker, by transactional id. Only prepared transactions have an entry.
 #[derive(Debug, Default)]
 pub(crate) struct Markers {
     missing: BTreeMap<TransactionalId, BTreeSet<TopicPartition>>,
@@ -45,7 +44,7 @@ impl Transactions {
         self.timers.set(id, out.now.plus_ms(LOST_MS));
     }
 
-    /// Handles the results of an attempt. The transaction is complete once no marker is missing.
+    /// Handles the results of an attempt to write markers. The transaction is complete once no marker is missing.
     pub(crate) fn on_markers_written(&mut self, state: &State, written: MarkerResults, out: &mut Decision) {
         let MarkerResults { id, producer, results } = written;
         let Some(transaction) = state.get(&id).filter(|it| it.state.is_prepared() && it.producer == producer) else {
@@ -62,8 +61,8 @@ impl Transactions {
     }
 }
 
-/// Returns true if a partition needs no more markers of the transaction. A partition with a newer producer epoch has
-/// already got one.
+/// Returns true if a marker write with this result needs no retry. INVALID_PRODUCER_EPOCH means that the partition has
+/// seen a newer epoch, so it already has the marker.
 fn is_final(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::None | ErrorCode::InvalidProducerEpoch)
 }

@@ -8,7 +8,7 @@ use model::{ErrorCode, TopicPartition};
 use crate::{Decision, Partitions, State, Transaction, TransactionState, Transactions};
 
 impl Transactions {
-    /// Adds partitions. The first ones start the transaction, and its timeout.
+    /// Adds partitions to a transaction. Adding the first partition starts the transaction and its timeout.
     ///
     /// While the previous transaction's markers are being written, every request gets CONCURRENT_TRANSACTIONS, before
     /// its producer is checked: after epoch exhaustion, the new producer id becomes valid only once the markers are
@@ -34,7 +34,7 @@ impl Transactions {
     }
 }
 
-/// Returns for each partition whether it belongs to the open transaction.
+/// Returns an error code for each partition: NONE if it belongs to the ongoing transaction.
 pub(crate) fn verify(state: &State, request: Partitions) -> BTreeMap<TopicPartition, ErrorCode> {
     let transaction = find(state, &request);
     let verify = |at: TopicPartition| {

@@ -50,7 +50,7 @@ pub enum RecordError {
     UnknownState {
         /// The transactional id.
         id: String,
-        /// The number of the state.
+        /// The state's numeric id.
         state: i8,
     },
 }

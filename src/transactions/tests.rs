@@ -1,5 +1,5 @@
-//! Records against Kafka's own bytes, the coordinator's responses in each state, the next coordinator after a failure, and a random
-//! cluster.
+//! Tests of the record format against Kafka's own bytes, of the responses in each state, of coordinator failover, and
+//! of a randomized cluster.
 
 mod cluster;
 mod failover;

@@ -46,7 +46,8 @@ impl Timers {
 }
 
 impl Transactions {
-    /// Sets the timer for the timeout of an open transaction. Transactions with two-phase commit have none (KIP-939).
+    /// Sets the timer for the timeout of an open transaction. Transactions with two-phase commit never time out
+    /// (KIP-939).
     pub(crate) fn set_timeout(&mut self, id: &TransactionalId, transaction: &Arc<Transaction>, out: &Decision) {
         if transaction.timeout_ms == i32::MAX {
             return self.timers.cancel(id);

@@ -64,7 +64,7 @@ impl TransactionState {
         matches!(self, Self::PrepareCommit | Self::PrepareAbort)
     }
 
-    /// Returns true if the transaction has partitions without a marker.
+    /// Returns true if the transaction is ongoing or its markers are still being written.
     pub fn is_open(self) -> bool {
         self == Self::Ongoing || self.is_prepared()
     }
@@ -105,7 +105,7 @@ impl TransactionVersion {
 /// The latest transaction of a transactional id.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Transaction {
-    /// The producer. While markers are written, this is the producer in the markers.
+    /// The producer id and epoch. In the prepared states, these are the values that the markers carry.
     pub producer: ProducerIdAndEpoch,
     /// The epoch before the last increment, or -1. A client that lost the response may still send it. It is not stored
     /// in the log.
@@ -114,7 +114,7 @@ pub struct Transaction {
     pub previous_producer_id: ProducerId,
     /// The producer id for the next transaction if the current id's epochs are exhausted; otherwise -1.
     pub next_producer_id: ProducerId,
-    /// The time after which the transaction is aborted, in milliseconds.
+    /// The transaction timeout in milliseconds, counted from `start`.
     pub timeout_ms: i32,
     /// The state.
     pub state: TransactionState,
@@ -235,7 +235,7 @@ impl Transaction {
         }
     }
 
-    /// Returns the producer after the transaction, which EndTxn returns to the client.
+    /// Returns the producer id and epoch for the next transaction, which EndTxn returns to the client.
     pub(crate) fn producer_after(&self) -> ProducerIdAndEpoch {
         if self.version == TransactionVersion::V2 && self.next_producer_id.is_some() {
             return ProducerIdAndEpoch { id: self.next_producer_id, epoch: ProducerEpoch(0) };

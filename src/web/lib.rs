@@ -34,14 +34,14 @@ use tokio::sync::Semaphore;
 
 pub use hyper::StatusCode;
 
-/// Limit for open connections; further ones wait to be accepted.
+/// The maximum number of open connections; further ones wait to be accepted.
 const MAX_CONNECTIONS: usize = 256;
-/// Limit for open connections from one address, so that no client can starve the health checks. Further ones are
-/// closed.
+/// The maximum number of open connections from one address, so that no client can starve the health checks. Further
+/// ones are closed.
 const MAX_CONNECTIONS_PER_ADDRESS: usize = 32;
-/// Time within which the head of a request must arrive.
+/// The timeout for receiving a request's headers, and for receiving a form's body.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// Limit for the fields of a form.
+/// The maximum size of a form's body.
 const MAX_FORM_BYTES: usize = 64 << 10;
 /// Time limit for a connection, so that slow clients do not hold all connection slots forever.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(300);
@@ -49,7 +49,7 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(300);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Pages of at least this size are compressed, if the client accepts it.
 const COMPRESSED_BYTES: usize = 16 << 10;
-/// Pages load nothing from elsewhere, run no scripts, and cannot be embedded. They are never cached.
+/// Security headers for HTML pages: no external resources, no scripts, no framing, and no caching.
 const HTML_HEADERS: [(HeaderName, &str); 3] = [
     (
         CONTENT_SECURITY_POLICY,
@@ -65,7 +65,7 @@ const HTML_HEADERS: [(HeaderName, &str); 3] = [
 pub struct Request {
     /// The path, such as `/metrics`.
     pub path: String,
-    /// The parameters after the path, decoded.
+    /// The decoded query parameters, followed by the form fields if there are any.
     pub parameters: Vec<(String, String)>,
     /// The client's Basic authentication credentials, if it sent any (RFC 7617).
     pub credentials: Option<Credentials>,
@@ -98,7 +98,7 @@ pub trait Pages: Send + Sync + 'static {
     /// Returns the requested page; `None` if there is none.
     fn page(&self, request: Request) -> PageFuture<'_>;
 
-    /// Returns true if the page at this path takes forms.
+    /// Returns true if the page at this path accepts form submissions (POST).
     fn takes_forms(&self, _path: &str) -> bool {
         false
     }
@@ -141,7 +141,7 @@ impl Request {
     /// attach the user's credentials to forms submitted from any website.
     ///
     /// # Errors
-    /// The form comes from elsewhere, is too large, or too slow.
+    /// The form is cross-origin, is too large, or does not arrive in time.
     async fn read_form(&mut self, request: hyper::Request<Incoming>) -> Result<(), StatusCode> {
         let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
         let origin = header(ORIGIN).and_then(|origin| origin.split_once("://")).map(|(_, authority)| authority);
@@ -163,7 +163,7 @@ impl Request {
     }
 }
 
-/// Returns the user in an `Authorization` header.
+/// Parses the Basic credentials in an `Authorization` header.
 fn credentials(header: &str) -> Option<Credentials> {
     let (scheme, encoded) = header.split_once(' ')?;
     let decoded = BASE64.decode(encoded.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;

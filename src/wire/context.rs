@@ -75,8 +75,8 @@ impl Context {
         self.header.is_unknown_api_versions
     }
 
-    /// SaslHandshake: returns whether the tokens follow in SaslAuthenticate requests (1, KIP-152), not as frames without a
-    /// header.
+    /// SaslHandshake: returns whether SASL tokens are sent in SaslAuthenticate requests (1, KIP-152) rather than as raw
+    /// frames.
     pub fn authenticates_in_requests(&self) -> bool {
         self.version() >= 1
     }
@@ -114,7 +114,7 @@ impl Context {
         self.key() == ApiKey::DescribeQuorum && self.version() >= 2
     }
 
-    /// UpdateFeatures: returns whether the response has a result per feature (0 and 1), not only one for all.
+    /// UpdateFeatures: returns whether the response has a result per feature (0 and 1), not just a top-level error.
     pub fn has_feature_results(&self) -> bool {
         self.key() == ApiKey::UpdateFeatures && self.version() <= 1
     }
@@ -199,8 +199,8 @@ impl Context {
         self.version() >= 2
     }
 
-    /// CreateDelegationToken, DescribeDelegationToken: returns whether the response has the principal that requested the
-    /// token (3, KIP-373).
+    /// CreateDelegationToken, DescribeDelegationToken: returns whether the response includes the principal that
+    /// requested the token (3, KIP-373).
     pub fn names_token_requester(&self) -> bool {
         self.version() >= 3
     }
@@ -221,7 +221,7 @@ impl Context {
         }
     }
 
-    /// DeleteTopics: returns whether the request has the list of topics by name or id (6).
+    /// DeleteTopics: returns whether each topic may be identified by name or by id (6).
     pub fn topics_by_name_or_id(&self) -> bool {
         self.version() >= 6
     }
@@ -278,7 +278,8 @@ impl Context {
         }
     }
 
-    /// AddPartitionsToTxn: returns whether the request is a broker's and may have several transactions (4, KIP-890).
+    /// AddPartitionsToTxn: returns whether the request comes from a broker and may batch several transactions (4,
+    /// KIP-890).
     pub fn has_many_transactions(&self) -> bool {
         self.version() >= 4
     }

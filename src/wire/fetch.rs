@@ -9,7 +9,7 @@ use crate::{Chunk, Context, Slice};
 /// A fetch response.
 #[derive(Debug)]
 pub struct Response<S> {
-    /// An error of the whole request, such as an unknown session.
+    /// The top-level error, such as an unknown fetch session.
     pub error: Option<ErrorCode>,
     /// The fetch session id, or 0 (KIP-227).
     pub session_id: i32,
@@ -33,9 +33,9 @@ pub struct Topic<S> {
 /// A partition of a response.
 #[derive(Debug)]
 pub struct Partition<S> {
-    /// Its number.
+    /// The partition index.
     pub index: PartitionIndex,
-    /// The error.
+    /// The partition-level error, if any.
     pub error: Option<ErrorCode>,
     /// The high watermark, -1 if unknown.
     pub high_watermark: Offset,
@@ -47,7 +47,7 @@ pub struct Partition<S> {
     pub diverging: Option<(LeaderEpoch, Offset)>,
     /// The current leader, sent with errors about leadership (KIP-951).
     pub current_leader: Option<(NodeId, LeaderEpoch)>,
-    /// Aborted transactions in the range; null for READ_UNCOMMITTED.
+    /// Aborted transactions in the fetched range, as producer id and first offset; null for READ_UNCOMMITTED.
     pub aborted: Option<Vec<(ProducerId, Offset)>>,
     /// The replica that the consumer should fetch from (KIP-392).
     pub preferred_read_replica: NodeId,

@@ -25,7 +25,8 @@ pub enum Malformed {
     Tag(u32),
 }
 
-/// Maximum number of entries of a request. An entry of a few bytes on the wire takes hundreds in memory.
+/// Maximum number of entries (array elements and tagged fields) in a request or response. An entry of a few bytes on
+/// the wire takes hundreds in memory.
 pub const MAX_ENTRIES: usize = 250_000;
 
 /// The layout of a message.
@@ -76,7 +77,7 @@ macro_rules! shapes {
 
 macro_rules! fields {
     ([$($done:tt)*]) => { &[$($done)*] };
-    // Versions first (`3+` or `3-12`), perhaps a tag; then the type.
+    // Versions first (`3+` or `3-12`), an optional tag; then the type.
     ([$($done:tt)*] $name:tt $from:literal + $(tag $tag:literal)? : $($rest:tt)*) => {
         $crate::guard::fields!(@kind [$($done)*] ($from, i16::MAX, [$($tag)?]) $($rest)*)
     };
@@ -186,7 +187,8 @@ impl Walk<'_> {
         Err(Malformed::Length)
     }
 
-    /// Reads a length in the encoding of this version; `None` is null.
+    /// Reads a length in the encoding of this version; `None` is null. In non-flexible versions, `long` selects a
+    /// four-byte length instead of a two-byte one.
     fn length(&mut self, long: bool) -> Result<Option<usize>, Malformed> {
         let length = if self.flexible {
             i64::from(self.varint()?) - 1

@@ -16,7 +16,7 @@ pub type TaggedFields = BTreeMap<i32, Bytes>;
 
 /// A message that is sent as a tagged field.
 pub trait OwnField: Message {
-    /// The tag. Kafka numbers its own from 0.
+    /// The tag. Must be large: Kafka numbers its own tags from 0.
     const TAG: i32;
 }
 
@@ -30,7 +30,7 @@ schema! {
 
     /// A change to a group. Strings are truncated to a few hundred bytes.
     struct GroupEvent {
-        /// The coordinator's wall clock.
+        /// The time of the change, by the coordinator's wall clock.
         timestamp: Timestamp, 0+;
         /// The member that caused it; empty if none did.
         member_id: String, 0+;
@@ -49,7 +49,7 @@ schema! {
     /// The clients that write to a topic. A field of each topic in the response to DescribeProducers. Includes only
     /// writes to partitions that the responding broker leads or led.
     message TopicProducers versions 0-0, flexible 0+ {
-        /// The clients, in no order.
+        /// The clients, in no particular order.
         producers: Vec<TopicProducer>, 0+;
     }
 
@@ -73,7 +73,7 @@ schema! {
 }
 
 impl GroupEvent {
-    /// Returns the reason with the topics.
+    /// Formats the reason, followed by the subscribed topics if there are any.
     pub fn text(&self) -> String {
         let more = (self.more_topics > 0).then(|| format!("{} more", self.more_topics));
         let topics: Vec<&str> = self.topics.iter().map(String::as_str).chain(more.as_deref()).collect();
@@ -108,7 +108,7 @@ pub fn insert<T: OwnField>(fields: &mut TaggedFields, value: &T) {
     }
 }
 
-/// Returns the field `T` of a response; `None` if the broker did not send it.
+/// Returns the field `T` of a response; `None` if the broker did not send it, or it is malformed.
 pub fn get<T: OwnField>(fields: &TaggedFields) -> Option<T> {
     T::decode_body(&mut fields.get(&T::TAG)?.clone(), 0).ok()
 }

@@ -20,7 +20,7 @@
 //! ```
 //!
 //! An `Option` may be null in all versions of its field, unless `nullable 4+` is given. `ignorable true` fields are
-//! left out of versions that do not have them; other fields must have their default there
+//! left out of versions that do not have them; other fields must hold their default value in such versions
 //! ([`EncodeError::NotInVersion`]). Unknown tagged fields are kept in `unknown_tags` and written back.
 
 mod codec;

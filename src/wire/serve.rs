@@ -80,7 +80,7 @@ pub enum HandlerResponse<T, S> {
     Later(Pin<Box<dyn Future<Output = HandlerResponse<T, S>> + Send>>),
     /// A response that is encoded already.
     Chunks(Vec<Chunk<S>>),
-    /// A response that throttles its client for this time at least, as decided by the handler.
+    /// A response that throttles its client for at least this duration, as decided by the handler.
     Throttled(Box<HandlerResponse<T, S>>, Duration),
     /// No response is expected (`acks=0`).
     Nothing,

@@ -24,7 +24,7 @@ pub struct Session {
     pub principal: KafkaPrincipal,
     /// True if the client authenticated with a delegation token.
     pub is_token_authenticated: bool,
-    /// True if a broker forwarded the request: `protocol` is that of the broker's connection.
+    /// True if a broker forwarded the request; `protocol` then describes the broker's connection, not the client's.
     pub is_forwarded: bool,
     /// True for requests that a node sends to itself: they are always authorized.
     pub is_own: bool,
@@ -66,13 +66,13 @@ impl Session {
         self.software.get().map_or(("", ""), |(name, version)| (name, version))
     }
 
-    /// Returns the client's address as Java writes it, which ACLs and tools show.
+    /// Returns the client's address in Java's format, which ACLs and tools use.
     pub fn host(&self) -> String {
         java_address(self.peer)
     }
 }
 
-/// Returns an address as Java writes it (`InetAddress.getHostAddress`).
+/// Formats an address as Java does (`InetAddress.getHostAddress`).
 pub fn java_address(address: IpAddr) -> String {
     match address.to_canonical() {
         IpAddr::V4(address) => address.to_string(),

@@ -40,7 +40,7 @@ pub struct Header {
     pub correlation_id: i32,
     /// The `client.id`.
     pub client_id: Option<Bytes>,
-    /// The client requested a version of ApiVersions that is not supported. The response has version 0 and
+    /// True if the client requested a version of ApiVersions that is not supported. The response has version 0 and
     /// UNSUPPORTED_VERSION, whatever the body is (KIP-511).
     pub is_unknown_api_versions: bool,
 }

@@ -170,7 +170,7 @@ mod tests {
         DescribeQuorum(DescribeQuorumRequest) 0..=2, throttle time |_, _| {};
     });
 
-    /// Returns the responses in all versions.
+    /// Sends a default request in each supported version, and returns the decoded responses.
     fn responses<R: Request + Default>(encodes: bool) -> Vec<R::Response> {
         let api = *APIS.iter().find(|api| api.key as i16 == R::KEY).unwrap();
         let session = Arc::new(Session::new([127, 0, 0, 1].into(), "PLAINTEXT".into(), SecurityProtocol::Plaintext));
@@ -202,7 +202,7 @@ mod tests {
         }
     }
 
-    /// Asserts that the throttle time is in all versions since the given one.
+    /// Asserts that the throttle time is set in all but the first `$since` supported versions.
     macro_rules! assert_since {
         ($since:literal, $request:ty, $encodes:literal) => {
             for (i, response) in responses::<$request>($encodes).iter().enumerate() {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn encoded_responses_have_it_too() {
+    fn pre_encoded_responses_get_the_throttle_time() {
         assert_since!(0, FetchRequest, true);
         assert_since!(1, DescribeGroupsRequest, true);
         assert_eq!(responses::<DescribeQuorumRequest>(true), vec![DescribeQuorumResponse::default(); 3]);

@@ -17,8 +17,8 @@ use crate::kit::{Stopwatch, jars, port};
 use crate::raw::{Connection, admin};
 
 const LINES: usize = 100_000;
-/// Lines for each transaction. The connector reads up to 1,024 bytes more, and keeps them until the file has others.
-/// The last transaction is longer than that, so no line remains.
+/// Lines per transaction. The connector reads up to 1,024 bytes ahead, and emits those buffered lines only when it can
+/// read more from the file. A batch is larger than that, so no line stays buffered at the end.
 const BATCH_SIZE: usize = 200;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         format!("config.storage.topic=connect-configs-{id}\nconfig.storage.replication.factor=1"),
         format!("offset.storage.topic=connect-offsets-{id}\noffset.storage.replication.factor=1"),
         format!("status.storage.topic=connect-status-{id}\nstatus.storage.replication.factor=1"),
-        // The tasks of the killed worker are soon given to the next one.
+        // Short timeouts, so that the killed worker's tasks are reassigned quickly.
         "session.timeout.ms=6000\nheartbeat.interval.ms=1000\nscheduled.rebalance.max.delay.ms=0\n".to_owned(),
     ];
     std::fs::write(dir.join("worker.properties"), config.join("\n"))?;

@@ -58,13 +58,14 @@ pub fn check_numbers(address: &str, topic: &str, partitions: i32, count: usize) 
         let values = records.iter().filter(|record| record.partition == partition).map(|record| &record.value);
         let found = values.clone().count();
         let wrong = values.zip(0..).find(|(value, n)| **value != n.to_string());
-        ensure!(wrong.is_none(), "{topic}-{partition} has (value, place) {wrong:?}");
+        ensure!(wrong.is_none(), "{topic}-{partition} has (value, position) {wrong:?}");
         ensure!(found == count, "{topic}-{partition} has {found} of {count} records");
     }
     Ok(())
 }
 
-/// Waits until a topic has at least this many committed records. `check` fails if no more can be expected.
+/// Waits until a topic has at least this many committed records. `check` runs between polls, and should fail if the
+/// application has died.
 ///
 /// # Errors
 /// `check` fails, or there are fewer records after the time limit.

@@ -43,7 +43,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let ((expected, third), kills) = kills::during(&mut nodes, || {
         let mut load = Load::start(&addresses, &dir)?;
         load.write_for(length / 2)?;
-        // Its tasks move to the others, which restore their state from the changelog.
+        // The killed instance's tasks move to the other instances, which restore their state from the changelog.
         second.kill();
         let third = instance("third")?;
         load.write_for(length / 2)?;
@@ -73,7 +73,7 @@ fn start(addresses: &str, dir: &Path, name: &str) -> Result<Process> {
     Process::start(java, &dir.join(format!("{name}.txt")))
 }
 
-/// An idempotent producer that writes lines of random words, and their counts.
+/// An idempotent producer that writes lines of random words, and counts the words that it has written.
 struct Load {
     kcat: Process,
     lines: std::io::PipeWriter,

@@ -8,7 +8,7 @@ use crate::raw::record::{Record, StoredBatch};
 
 const CODECS: &[&str] = &["none", "gzip", "snappy", "lz4", "zstd"];
 
-/// Batches with fewer bytes of keys and values than this may grow under a codec.
+/// Batches with fewer bytes of keys and values than this may get larger when compressed.
 const INCOMPRESSIBLE: usize = 100;
 
 /// A record as defined by the contract (`clients/README.md`).
@@ -143,7 +143,7 @@ fn check_only(stored: &[Vec<StoredBatch>], partition: usize, expected: &[Expecte
     Ok(())
 }
 
-/// Encodes headers as they are after the value of a record.
+/// Encodes headers in the record format.
 fn encode_headers(headers: &[(&str, &[u8])]) -> Result<Vec<u8>> {
     let mut out = Vec::new();
     put_varint(&mut out, i64::try_from(headers.len())?);
@@ -167,7 +167,7 @@ fn codec(stored: &[Vec<StoredBatch>], partition: usize, name: &str) -> Result<()
         let bytes: usize = batch.records.iter().map(|record| length(&record.key) + length(&record.value)).sum();
         ensure!(
             found == Some(name) || found == Some("none") && bytes < INCOMPRESSIBLE,
-            "the batch at {} of {} records and {bytes} bytes is of {found:?}, not {name}",
+            "the batch at {} of {} records and {bytes} bytes has the codec {found:?}, not {name}",
             batch.base,
             batch.records.len()
         );

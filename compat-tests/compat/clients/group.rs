@@ -172,8 +172,8 @@ impl GroupScenario<'_> {
     }
 }
 
-/// Waits until each member has read records beyond these offsets in its share of the partitions, and together they have
-/// done so in all.
+/// Waits until each member has read records beyond these offsets in its share of the partitions, and together they
+/// cover all partitions.
 fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
     let share = ends.len() / members.len();
     let since = Stopwatch::start();
@@ -198,7 +198,8 @@ fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
     }
 }
 
-/// Parses the lines of a member: partition, offset and value. The values of the load contain both again.
+/// Parses the lines of a member: partition, offset and value. Verifies that each value encodes the same partition and
+/// offset.
 fn positions(lines: &[String]) -> Result<Vec<Position>> {
     let position = |line: &String| {
         let mut words = line.split(' ');
@@ -225,7 +226,7 @@ impl Load {
         Self { address: address.to_owned(), topic: topic.to_owned(), running: None }
     }
 
-    /// Does nothing if the load is running.
+    /// Starts the load, unless it is already running.
     fn start(&mut self) -> Result<()> {
         if self.running.is_some() {
             return Ok(());

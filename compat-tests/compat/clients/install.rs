@@ -71,7 +71,7 @@ impl Program {
         Ok(match self {
             Self::Python(name) => {
                 let mut python = Command::new("python3");
-                // The source is in the checkout, where no bytecode may be written.
+                // Keep Python from writing bytecode into the checkout.
                 python.env("PYTHONPATH", dir.join("packages")).env("PYTHONDONTWRITEBYTECODE", "1");
                 python.arg(source(format!("python/{name}.py"))?);
                 python

@@ -1,4 +1,4 @@
-//! Expected partitions of keys: the clients' default partitioners, implemented again, because a client cannot verify
+//! Expected partitions of keys: the clients' default partitioners, reimplemented here, because a client cannot verify
 //! itself.
 
 use anyhow::{Result, bail};
@@ -19,8 +19,7 @@ pub enum Partitioner {
 impl Partitioner {
     /// Checks that the keys of each partition are where the partitioner puts them.
     ///
-    /// # Errors
-    /// A key is in another partition.
+    /// # Errors A key is in the wrong partition.
     pub fn check(self, found: &[Vec<Vec<u8>>]) -> Result<()> {
         let count = found.len();
         for (partition, keys) in found.iter().enumerate() {

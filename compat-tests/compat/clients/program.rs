@@ -45,15 +45,14 @@ impl Program {
 
     /// Waits until the program has printed `ready` for the nth time.
     ///
-    /// # Errors
-    /// The program ends or reaches the time limit before.
+    /// # Errors The program ends or reaches the time limit first.
     pub fn ready(&self, nth: usize) -> Result<()> {
         let count = |output: &Output| output.lines.iter().filter(|line| *line == "ready").count();
         let waits = |output: &mut Output| count(output) < nth && !output.ended;
         let waited = self.output.1.wait_timeout_while(lock(&self.output.0), LIMIT, waits);
         let (output, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if count(&output) < nth {
-            let reason = if output.ended { "it ended".to_owned() } else { format!("{LIMIT:?} were over") };
+            let reason = if output.ended { "it ended".to_owned() } else { format!("{LIMIT:?} elapsed") };
             bail!("{reason} before it was ready; its last output:\n{}", self.last_output());
         }
         Ok(())
@@ -67,7 +66,7 @@ impl Program {
         self.stdin.write_all(b"\n").with_context(|| format!("it has ended; its last output:\n{}", self.last_output()))
     }
 
-    /// Returns the lines that the program has printed so far. It must still run.
+    /// Returns the lines that the program has printed so far. The program must still be running.
     ///
     /// # Errors
     /// The program has ended.

@@ -11,13 +11,13 @@ use super::program::Program;
 use crate::kit::Stopwatch;
 use crate::raw::{Connection, admin};
 
-/// Time limit for a change to appear. Apache Kafka responds from a metadata image that may be a moment old.
+/// Time limit for a change to appear. Apache Kafka responds from a metadata image that may be slightly stale.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// Config source: set on the topic itself (`ConfigEntry.ConfigSource.DYNAMIC_TOPIC_CONFIG`).
 const SET_ON_TOPIC: i8 = 1;
 
-/// Number of partitions, and `retention.ms` if it is set on the topic. `None` without a topic.
+/// Number of partitions, and `retention.ms` if it is set on the topic. `None` if the topic does not exist.
 type State = Option<(usize, Option<String>)>;
 
 /// Checks the topic each time the program is ready, and after it has ended.

@@ -1,5 +1,5 @@
-//! Controllers in three regions: they create thousands of partitions over slow links, and elect another active
-//! controller when it is killed.
+//! Controllers in three regions: they create thousands of partitions over slow links, and elect a new active controller
+//! when the current one is killed.
 
 use std::path::Path;
 use std::time::Duration;

@@ -61,7 +61,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<String> {
 }
 
 impl TroubleTest<'_> {
-    /// Freezes a follower, which stays in the ISR until its session expires.
+    /// Freezes a follower, which stays in the ISR until its session expires. Returns how long a commit took to fail.
     fn freeze_follower(&mut self) -> Result<Duration> {
         let leader = self.leader()?;
         let frozen = self.nodes.ids().into_iter().find(|id| *id != leader).context("no follower")?;
@@ -76,7 +76,7 @@ impl TroubleTest<'_> {
     }
 
     /// Kills the coordinator while `min.insync.replicas` is 3: the next coordinator has too few in-sync replicas from
-    /// the start.
+    /// the start. Returns how long a commit took to fail.
     fn go_below_min_isr(&mut self) -> Result<Duration> {
         admin::alter(&mut self.coordinator()?, OFFSETS.0, &[("min.insync.replicas", "3")])?;
         self.commit_until_success()?;

@@ -16,7 +16,7 @@ use crate::pause;
 use crate::raw::{Connection, admin, batch, frames, reader};
 
 const TOPIC: &str = "few";
-/// The replica with all records, and the one that misses some.
+/// The replica with all records, and the one that lacks some.
 const AHEAD: i32 = 1;
 const BEHIND: i32 = 2;
 /// A controller without a replica of the partition.

@@ -48,15 +48,14 @@ pub struct LogText<'a> {
     pub partition: &'a str,
     pub passes: &'a Passes,
     pub delete_retention_ms: i64,
-    /// Prints producer ids, if producers have the same ones on both sides.
+    /// True to print the actual producer ids, which must then match on both brokers. Otherwise producers are numbered.
     pub producer_ids: bool,
 }
 
 impl LogText<'_> {
     /// Returns every segment with its batches and records, and the names of all files in the partition's directory.
     ///
-    /// # Errors
-    /// A file is damaged, or a delete horizon is of no pass.
+    /// # Errors A file is damaged, or a delete horizon matches no cleaner pass.
     pub fn files(&self) -> Result<String> {
         let dir = self.log_dir.join(self.partition);
         let (mut text, mut producers) = (String::new(), Vec::new());
@@ -74,7 +73,7 @@ impl LogText<'_> {
         let mut names: Vec<String> = std::fs::read_dir(&dir)?
             .map(|file| Ok(file?.file_name().to_string_lossy().into_owned()))
             .collect::<Result<_>>()?;
-        // Deleted files disappear after an undefined time.
+        // Ignore `.deleted` files, which are removed asynchronously.
         names.retain(|name| !name.ends_with(".deleted"));
         names.sort();
         writeln!(text, "{}", names.join(" "))?;
@@ -111,7 +110,7 @@ impl LogText<'_> {
             Some(horizon) => {
                 let at = horizon - self.delete_retention_ms;
                 let pass = self.passes.iter().position(|pass| pass.contains(&at));
-                let pass = pass.with_context(|| format!("the horizon {horizon} is of none of {:?}", self.passes))?;
+                let pass = pass.with_context(|| format!("the horizon {horizon} is in none of {:?}", self.passes))?;
                 format!("horizon of pass {}", pass + 1)
             }
         };

@@ -24,7 +24,7 @@ const READERS: u64 = 4;
 const PASSES: usize = 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Reads until there were enough compactions, and returns a summary.
+/// Reads until enough compactions have run, and returns a summary.
 ///
 /// # Errors
 /// A response is an error, a record is out of order, or the last value of a key is lost.

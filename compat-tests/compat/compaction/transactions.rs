@@ -13,12 +13,12 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::transaction::TransactionalProducer;
 use crate::raw::{Connection, admin, frames};
 
-/// Difference of timestamps that rolls a segment. They are in the near future, because transaction markers have the
-/// time of the broker's clock.
+/// Timestamp increment, large enough to roll a segment. Record timestamps are in the near future, because transaction
+/// markers get the broker's current time.
 const STEP_MS: i64 = 120_000;
 const TOPICS: [&str; 2] = ["ended", "open"];
 
-/// Returns the logs that Apache Kafka and another broker leave of the same directory.
+/// Lets Apache Kafka and `other` each compact a copy of one directory. Returns their logs as text, in that order.
 ///
 /// # Errors
 /// A broker fails, or the cleaner does not reach an expected offset.

@@ -75,8 +75,8 @@ pub fn run(kind: Kind, dir: &Path, start: i64) -> Result<(Outcome, crate::kit::b
 }
 
 impl Workload {
-    /// Creates the topics such that no log is dirty enough for the cleaner at first. Each pass then finds all records
-    /// that it should.
+    /// Creates the topics such that no log is dirty enough for the cleaner at first. This way no pass starts before all
+    /// of its records are written.
     fn create(&mut self) -> Result<()> {
         let (day, days) = (DAY.to_string(), (5 * DAY).to_string());
         let own: &[(&str, &[(&str, &str)])] = &[
@@ -257,7 +257,7 @@ impl Workload {
     fn produce(&mut self, BatchSpec(topic, minute, codec, producer, records): &BatchSpec<'_>) -> Result<i64> {
         let time = self.start + minute * MINUTE;
         let fresh = records.split(' ').zip(0..).map(|(word, n): (&str, i64)| {
-            // Timestamps in no order.
+            // The timestamps are deliberately out of order.
             let timestamp = time + n * 7919 % 100;
             match word.split_once('=') {
                 Some((key, value)) => NewRecord { timestamp, key: key.into(), value: Some(value.into()) },
@@ -277,8 +277,8 @@ impl Workload {
         Ok(offset)
     }
 
-    /// Produces this many segments of records of 500 bytes, one in three of which is written again. Returns the base
-    /// offset of the active segment.
+    /// Produces about `mib` MiB of 500-byte records with random, repeating keys. Returns the base offset of the active
+    /// segment.
     fn bulk(&mut self, mib: u64, seed: u64) -> Result<i64> {
         let mut rng = Rng::new(seed);
         for n in 0..mib * 20 {

@@ -1,4 +1,4 @@
-//! Podman with images and containers of its own, apart from those of the user.
+//! Podman with images and containers of its own, separate from the user's.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,7 +16,7 @@ pub const REPOSITORY: &str = "localhost/ottla-kafka";
 /// The image's name. Testcontainers reads the version of Confluent Platform from the tag.
 pub const IMAGE: &str = "localhost/ottla-kafka:8.0.0";
 
-/// Works without systemd, and where the limits of this process are low.
+/// A `containers.conf` that works without systemd and with low resource limits.
 const CONFIG: &str = r#"[containers]
 default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
 [engine]
@@ -25,7 +25,7 @@ cgroup_manager = "cgroupfs"
 events_logger = "file"
 "#;
 
-/// All containers are removed when dropped.
+/// A private podman environment. Dropping it removes all its containers.
 pub struct Podman {
     folder: PathBuf,
 }
@@ -44,7 +44,7 @@ impl DockerApi {
 }
 
 impl Podman {
-    /// `folder` gets the images and containers.
+    /// Configures podman to store images and containers in `folder`.
     pub fn new(folder: &Path) -> Result<Self> {
         let dir = folder.display();
         let storage = format!("[storage]\ndriver = \"vfs\"\ngraphroot = \"{dir}/images\"\nrunroot = \"{dir}/run\"\n");
@@ -71,7 +71,7 @@ impl Podman {
         run(podman, &self.folder)
     }
 
-    /// Runs a container with nothing but busybox, to find out if this machine can.
+    /// Runs a container with nothing but busybox, to find out if this machine can run containers.
     pub fn try_container(&self) -> Result<()> {
         let root = self.folder.join("probe");
         std::fs::create_dir_all(&root)?;
@@ -80,7 +80,7 @@ impl Podman {
         self.run(&["run", "--rm", "--publish", "127.0.0.1::9092", "localhost/probe", "/busybox", "true"]).map(drop)
     }
 
-    /// Makes [`IMAGE`] of a root folder, with the settings of `docker/Dockerfile`, except for `EXPOSE`: podman's API
+    /// Builds [`IMAGE`] from a root folder, with the settings of `docker/Dockerfile`, except for `EXPOSE`: podman's API
     /// reports such ports as if they were to be published, and Testcontainers for Node waits for that.
     pub fn import(&self, root: &Path) -> Result<()> {
         let changes = [
@@ -91,7 +91,7 @@ impl Podman {
             r#"CMD ["/etc/kafka/docker/run"]"#,
         ];
         self.import_as(root, IMAGE, &changes)?;
-        // The tag of an image with Kafka 3, for which test libraries start a ZooKeeper.
+        // Also tag it as a Kafka 3 image, for which test libraries start a ZooKeeper.
         self.run(&["tag", IMAGE, &format!("{REPOSITORY}:7.9.1")]).map(drop)
     }
 
@@ -126,7 +126,7 @@ impl Podman {
 
 impl Drop for Podman {
     fn drop(&mut self) {
-        // Unmounts what the folder's deletion could not remove. Without containers there is nothing to do.
+        // Removing the containers releases their mounts, which would prevent the folder's deletion.
         let _ = self.run(&["rm", "--all", "--force", "--volumes"]);
     }
 }

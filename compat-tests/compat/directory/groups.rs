@@ -23,7 +23,7 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Enough commits for more than one segment of `__consumer_offsets`.
+/// `COMMITS` commits of this many partitions fill more than one segment of `__consumer_offsets`.
 const PARTITIONS: i32 = 100;
 const COMMITS: i64 = 25;
 /// Error codes of a coordinator that is not available yet or is loading its groups.
@@ -164,7 +164,7 @@ fn delete(harness: &Harness, broker: &Broker, group: &str) -> Result<()> {
     tool(harness, broker, "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", &args)
 }
 
-/// Commits all partitions of the large topic repeatedly, each time with other offsets and long metadata.
+/// Commits all partitions of the large topic repeatedly, each time with new offsets and long metadata.
 fn commit(broker: &Broker, group: &str, round: i64) -> Result<()> {
     let mut connection = Connection::open(&broker.address())?;
     for n in 0..COMMITS {
@@ -217,7 +217,7 @@ fn compacted(broker: &Broker) -> Result<i64> {
     }
 }
 
-/// Returns all that a broker shows of its groups.
+/// Returns everything that a broker reports about its groups, as text.
 fn state_of(harness: &Harness, broker: &Broker) -> Result<String> {
     let address = broker.address();
     let mut connection = Connection::open(&address)?;
@@ -235,7 +235,7 @@ fn state_of(harness: &Harness, broker: &Broker) -> Result<String> {
     ] {
         let args = [&["--bootstrap-server", &address], options].concat();
         let output = harness.tools.run("org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", &args)?.ok()?;
-        // The width of columns has no meaning.
+        // Ignore column widths.
         let mut rows: Vec<String> =
             output.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
         rows.retain(|row| !row.is_empty());

@@ -83,7 +83,7 @@ fn write_first(harness: &Harness, cluster: &mut Cluster) -> Result<()> {
         &[&load[..], &["--producer-props", "acks=all"]].concat(),
     )?;
     tool(harness, cluster, TOPICS, &["--delete", "--topic", "gone"])?;
-    // Gives new leader epochs to the partitions that the node led, and records to fetch after its restart.
+    // The kill bumps the leader epochs of the node's partitions, and leaves it records to catch up on.
     cluster.kill(c)?;
     produce(cluster, "wide", &["-X", "enable.idempotence=true"], "while\none\nis\ndown\n")?;
     cluster.start_again(c)?;
@@ -134,7 +134,7 @@ fn reassign(harness: &Harness, cluster: &Cluster, partition: &str) -> Result<()>
     }
 }
 
-/// Returns all that the cluster shows, once all replicas are in sync and the preferred replicas lead.
+/// Returns the cluster's state as text, once all replicas are in sync and the preferred replicas lead.
 fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
     let since = Stopwatch::start();
     loop {
@@ -155,7 +155,7 @@ fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
         let output = output_of(harness, cluster, GROUPS, options)?;
         lines.extend(output.lines().map(|line| format!("{options:?}: {}", collapse_spaces(line))));
     }
-    // The broker that responded and the order of the ISR have no meaning.
+    // The broker that responded and the order of the ISR are irrelevant.
     lines.extend(all.lines().map(|line| without_former_replicas(&sort_isr(line))));
     lines.sort();
     let mut text = lines.join("\n");
@@ -169,7 +169,7 @@ fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
     Ok(text)
 }
 
-/// Removes those eligible leaders (ELR) that are no replicas from a line of a topic's description.
+/// Removes eligible leaders (ELR) that are no longer replicas from a line of a topic's description.
 ///
 /// Apache Kafka keeps a replica that a reassignment removed in the ELR until the partition's next change.
 fn without_former_replicas(line: &str) -> String {

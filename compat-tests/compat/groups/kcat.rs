@@ -34,7 +34,7 @@ fn share(harness: &Harness, name: &str) -> Result<String> {
         wait_until_read(&[&first], &written)?;
         let second = member("second")?;
         let both = [&first, &second];
-        // The assignment shows in the records that each member reads.
+        // Infer the assignment from the records that each member reads.
         until(
             "both read",
             || {

@@ -64,8 +64,7 @@ impl Member {
 
     /// Sends SIGTERM: the member commits, and leaves the group if it is dynamic.
     ///
-    /// # Errors
-    /// The process does not end, or has another exit status than expected.
+    /// # Errors The process does not end, or has an unexpected exit status.
     pub fn stop(&self) -> Result<()> {
         let status = self.process.terminate(STOP_TIMEOUT)?;
         ensure!(status.code() == Some(143), "{} ended with {status}:\n{}", self.name, self.process.log_tail());
@@ -104,8 +103,7 @@ impl Member {
 
     /// Returns the offsets that the member has read, in order.
     ///
-    /// # Errors
-    /// An event is malformed, or a commit failed for another reason than a rebalance.
+    /// # Errors An event is malformed, or a commit failed for a reason other than a rebalance.
     pub fn read(&self) -> Result<Vec<ReadOffsets>> {
         let mut read = Vec::new();
         for event in self.events()? {
@@ -121,7 +119,7 @@ impl Member {
                 }
                 Some("offsets_committed") if event["success"] != true => {
                     let error = event["error"].as_str().unwrap_or_default();
-                    // The next owner of the partition reads these records again.
+                    // A commit may fail during a rebalance: the partition's next owner then reads the records again.
                     if !error.contains("rebalance") {
                         bail!("{} could not commit: {error}", self.name);
                     }

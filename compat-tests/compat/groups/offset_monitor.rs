@@ -73,7 +73,7 @@ impl Drop for OffsetMonitor {
     }
 }
 
-/// Returns `None` while there is no coordinator.
+/// Returns the group's committed offsets, or `None` while there is no coordinator.
 fn committed(connection: &mut Connection, group: &str) -> Result<Option<Committed>> {
     let group = GroupId(StrBytes::from_string(group.to_owned()));
     let group = OffsetFetchRequestGroup::default().with_group_id(group).with_topics(None);

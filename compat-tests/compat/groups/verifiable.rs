@@ -70,7 +70,8 @@ impl GroupTest<'_> {
         let mut args = [&["--group-protocol"], args].concat();
         args.extend(instance.iter().flat_map(|instance| ["--group-instance-id", instance]));
         if is_classic {
-            // Only a dynamic member is killed. The successor of a static one needs time to start a JVM.
+            // Dynamic members get a short session, because one is killed. A static member's session must outlast the
+            // JVM startup of its successor.
             args.extend(["--session-timeout", if instance.is_none() { "6000" } else { "30000" }]);
         }
         Member::start(name, self.address, self.folder, self.topic, self.topic, &args)

@@ -1,5 +1,5 @@
 //! Checks the APIs of the controller listener against the schemas of all requests that Apache Kafka's controllers
-//! serve. Its brokers use the newest version that both sides support, and stay fenced if that version lacks a field
+//! serve. Kafka's brokers use the newest version that both sides support, and stay fenced if that version lacks a field
 //! that they need.
 
 use anyhow::{Context, Result, bail};
@@ -32,7 +32,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
             None if is_listed => {}
             None => faults.push(format!("{name} {theirs:?} is not served")),
             Some(_) if is_listed => faults.push(format!("{name} is served, and listed as missing")),
-            // Old versions may be missing: no release of Apache Kafka with controllers of this kind uses them.
+            // Old versions may be missing: no release of Apache Kafka with KRaft controllers uses them.
             Some((low, high)) if *low >= theirs.min && *high == theirs.max => {}
             Some((low, high)) => faults.push(format!("{name} is served in {low}-{high}, Apache Kafka has {theirs:?}")),
         }

@@ -6,7 +6,7 @@ use wire::schema as ours;
 use crate::compat::harness::Harness;
 use crate::schema::{Field, FieldType, Schema, Schemas, Versions, plain};
 
-/// Declarations of a crate. `complete` names the kind of Kafka's schemas that all must be declared.
+/// Declarations of a crate. `complete` names a schema type: all of Kafka's schemas of that type must be declared.
 struct Set {
     layouts: &'static [ours::Layout],
     complete: Option<&'static str>,

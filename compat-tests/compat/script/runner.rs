@@ -1,4 +1,4 @@
-//! Runs the commands of a script on one side, and normalizes their outputs for the comparison.
+//! Runs the commands of a script against one broker or cluster, and normalizes their outputs for the comparison.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("elect", "org.apache.kafka.tools.LeaderElectionCommand", "--bootstrap-server"),
     ("quorum", "org.apache.kafka.tools.MetadataQuorumCommand", "--bootstrap-server"),
     ("features", "org.apache.kafka.tools.FeatureCommand", "--bootstrap-server"),
-    // These have the addresses among their arguments, as `{brokers}` or `{controllers}`.
+    // Tools without an address option get the addresses from the script, as `{brokers}` or `{controllers}`.
     ("cluster", "org.apache.kafka.tools.ClusterTool", ""),
     ("reassign-by", "org.apache.kafka.tools.reassign.ReassignPartitionsCommand", ""),
     ("elect-by", "org.apache.kafka.tools.LeaderElectionCommand", ""),
@@ -70,7 +70,7 @@ const CLUSTER_DIFFERENCES: &[(&str, &str)] = &[
     (r"(?m)^(LeaderId|LeaderEpoch|HighWatermark|MaxFollowerLag|MaxFollowerLagTimeMs): +\d+", "$1: NUMBER"),
     (r"(?m)^\d+(\s+\S+)\s+\d+\s+\d+\s+\S+\s+\S+\s+(Leader|Follower|Observer)", "NODE$1 $2"),
     (r"Epoch: \d+", "Epoch: NUMBER"),
-    // The active controller.
+    // The id of the active controller.
     (r"Local controller \d+", "Local controller NUMBER"),
     (r"ADDRESS-\d,ADDRESS-\d,ADDRESS-\d", "BROKERS"),
     (r"console-consumer-\d+", "console-consumer-NUMBER"),
@@ -236,7 +236,7 @@ impl<'a> ScriptRunner<'a> {
         Ok(printed)
     }
 
-    /// Writes two records, which are as old as those of a transaction that hangs.
+    /// Writes a transaction of two records, backdated by an hour so that it can count as hanging.
     fn write_transaction(&self, words: &str) -> Result<()> {
         let words: Vec<&str> = words.split_whitespace().collect();
         let [id, topic, end] = words.as_slice() else { bail!("transaction ID TOPIC END") };

@@ -19,7 +19,7 @@ const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
 /// Number of records that the ETL tests move. The default of the suite is ten times as many.
 const RECORDS: &str = "50000";
 
-/// Tests with a part that is skipped unless an earlier test of the same process has requested the API versions. They
+/// Tests with a subtest that is skipped unless an earlier test of the same process has requested the API versions. They
 /// run twice, and the second run counts.
 const TWICE: &[&str] = &["TestGroupSimple"];
 
@@ -73,7 +73,7 @@ impl Suite for Kgo {
 
     fn run(&self, check_run: &CheckRun<'_>) -> Result<BTreeMap<String, Outcome>> {
         let mut command = Command::new(program()?);
-        // The time limit of the program expires first, because it then prints where it hangs.
+        // Let Go's own timeout expire first, because it prints stack traces that show where the test hangs.
         let limit = check_run.limit.saturating_sub(Duration::from_secs(1)).as_secs().max(1);
         let count = if TWICE.contains(&check_run.check) { "2" } else { "1" };
         command
@@ -93,8 +93,8 @@ impl Suite for Kgo {
     }
 }
 
-/// Returns the outcome of one test from the output of `go test -v`. If a part of it was skipped in the last run, the
-/// test counts as skipped.
+/// Returns the outcome of one test from the output of `go test -v`. If a subtest was skipped in the last run, the test
+/// counts as skipped.
 fn outcome(output: &str, test: &str) -> Option<Outcome> {
     if output.contains("panic: ") {
         return Some(Outcome::Failed);

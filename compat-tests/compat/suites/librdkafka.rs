@@ -42,19 +42,20 @@ const NO_AUTO_CREATE_WORD: &str = "noautocreate";
 
 /// Tests that log in, on a listener of their own.
 const LOGINS: &[&str] = &["0135", "0142"];
-/// The time in milliseconds after which their clients have to authenticate again.
+/// The time in milliseconds after which the clients of the login tests must re-authenticate.
 const REAUTHENTICATION_MS: &str = "3000";
 /// The configuration of a client for the listener of [`with_scram`].
 const SCRAM_CLIENT: &str = "sasl.mechanism=SCRAM-SHA-256\nsasl.username=alice\nsasl.password=secret\n";
 
-/// Makes the library's error callback print errors that are not fatal, instead of failing the test.
+/// A patch (old text, new text) that makes the tests' error callback print errors that are not fatal, instead of
+/// failing the test.
 const IGNORE_LOST_CONNECTIONS: (&str, &str) =
     (r#"TEST_FAIL("%s rdkafka error: %s: %s","#, r#"TEST_SAY("%s rdkafka error: %s: %s\n","#);
 
-/// File that a test reads from next to its working directory.
+/// File that a test reads relative to the parent of its working directory.
 const SCHEMA: &str = "src/statistics_schema.json";
 
-/// Reasons of skipped parts that do not count: they depend on the configuration of the broker, on a default of the
+/// Skip reasons of subtests that are tolerated: they depend on the configuration of the broker, on a default of the
 /// library (`sasl.mechanism` is never empty), or on the group protocol of the list, not on what the broker supports.
 const NOT_SET_UP: &[&str] = &[
     "Test requires authorization to be setup",
@@ -144,7 +145,7 @@ impl Suite for Librdkafka {
             .with("group.initial.rebalance.delay.ms", "500")
             .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .with("allow.everyone.if.no.acl.found", "true");
-        // Nodes need rights before there is any metadata that could grant them.
+        // The nodes must be super users: they need access before there is any metadata that could grant them.
         let layout = if self.needs_cluster() { layout.with("super.users", "User:ANONYMOUS") } else { layout };
         if LOGINS.contains(&check) {
             ("librdkafka-logins", with_scram(layout, login_port(self.name)))
@@ -160,7 +161,7 @@ impl Suite for Librdkafka {
     fn run(&self, check_run: &CheckRun<'_>) -> Result<BTreeMap<String, Outcome>> {
         let (number, scenario) = check_run.check.split_once(' ').unwrap_or((check_run.check, "default"));
         let (conf, report) = (check_run.folder.join("test.conf"), check_run.folder.join("report.json"));
-        // The time limits of the tests are for an otherwise idle machine.
+        // Raise the tests' time limits, which assume an idle machine.
         let mut lines = "test.topic.random=true\ntest.timeout.multiplier=2.5\n".to_owned();
         let mut address = check_run.address.to_owned();
         if LOGINS.contains(&check_run.check) {
@@ -220,7 +221,7 @@ fn with_scram(mut layout: Layout, port: u16) -> Layout {
 
 /// Returns the state of each test in the report.
 fn states(report: &Path) -> Result<BTreeMap<String, String>> {
-    let report: Value = serde_json::from_slice(&std::fs::read(report)?).context("its report is no JSON")?;
+    let report: Value = serde_json::from_slice(&std::fs::read(report)?).context("its report is not JSON")?;
     let tests = report.get("tests").and_then(Value::as_object).context("a report without tests")?;
     let state = |test: &Value| test.get("state").and_then(Value::as_str).unwrap_or_default().to_owned();
     // Skips the entry of the main thread.
@@ -259,7 +260,7 @@ fn write_script(path: &Path, words: &str) -> Result<()> {
     Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?)
 }
 
-/// Writes the script with which tests run Java programs of the suite. The tests call `make` before, which finds the
+/// Writes the script with which tests run Java programs of the suite. The tests run `make` first, which finds the
 /// folder and has nothing to do.
 fn link_java_programs(tests: &Path) -> Result<()> {
     let libs = jars::ensure()?.classpath();
@@ -313,7 +314,7 @@ fn program() -> Result<PathBuf> {
     built(&BUILT, "suite-librdkafka", None)
 }
 
-/// Returns the tests for brokers that are killed: a lost connection is no failure.
+/// Returns the test program for runs that kill brokers, patched to tolerate lost connections.
 fn program_for_kills() -> Result<PathBuf> {
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     built(&BUILT, "suite-librdkafka-kills", Some(IGNORE_LOST_CONNECTIONS))

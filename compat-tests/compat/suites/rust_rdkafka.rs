@@ -48,7 +48,7 @@ impl Suite for RustRdkafka {
     }
 
     fn broker(&self, _: &str) -> (&'static str, Layout) {
-        // The tests need broker id 0, three partitions by default, and records of 1970, which retention would delete.
+        // The tests need broker id 0, three partitions by default, and no retention: their records are dated 1970.
         let layout = Layout { node_id: 0, ..Layout::default() }.with("log.retention.ms", "-1");
         ("rust-rdkafka", layout.with("num.partitions", "3").with("broker.rack", "RACK1"))
     }

@@ -14,7 +14,7 @@ pub enum Verdict {
     Pass,
     /// Passes, but takes so long that it runs only with `--all`. With a reason, it is also racy.
     Long,
-    /// Passes, but sometimes loses a race of its own, also against Apache Kafka. It may run a second time. The reason
+    /// Passes, but is flaky because of a race in the test, even against Apache Kafka. It is retried once. The reason
     /// says what was observed.
     Racy,
     /// Passes against Apache Kafka, but not yet against Ottla. The reason names what is missing. The number of these

@@ -30,7 +30,7 @@ pub enum Act {
 }
 
 impl Act {
-    /// Order in which the failures take turns on one cluster.
+    /// Order in which the failures are injected into one cluster.
     pub const TURNS: [Self; 6] = [Self::Kill, Self::Term, Self::Pause, Self::Kill, Self::Torn, Self::Two];
 
     pub fn text(self) -> &'static str {
@@ -84,7 +84,7 @@ impl Cluster<'_> {
         self.choose_by(choice)
     }
 
-    /// Elects the preferred leaders, as `auto.leader.rebalance.enable` does after minutes: a restarted node would
+    /// Elects the preferred leaders, as `auto.leader.rebalance.enable` does after a few minutes: a restarted node would
     /// otherwise lead no partition.
     fn elect_preferred_leaders(&mut self) -> Result<()> {
         self.wait_in_sync()?;

@@ -69,8 +69,8 @@ impl Cluster<'_> {
         Ok(self.run.now().saturating_sub(at))
     }
 
-    /// Measures for a while how long clients had to wait after a node failed: clients of partitions that it led, and
-    /// others. Returns a description.
+    /// Measures how long clients had to wait after a node failed, separately for partitions that it led and followed.
+    /// Returns a description.
     pub fn measure_outage(&mut self, signal: &str, target: &Target, at: Duration) -> Result<String> {
         pause::until(Stopwatch::start(), Duration::from_millis(200 + self.rng.below(800)));
         let until = self.run.now();
@@ -97,8 +97,8 @@ impl Cluster<'_> {
         Ok(summary)
     }
 
-    /// Restarts a node. Returns the time until it is in every ISR, and the longest time without a response of any
-    /// client meanwhile.
+    /// Restarts a node. Returns the time until it is in every ISR, and the longest that any client went without a
+    /// response meanwhile.
     pub fn restart(&mut self, id: i32) -> Result<(Duration, Duration)> {
         let from = self.run.now();
         self.nodes.spawn(id)?;
@@ -116,7 +116,7 @@ impl Cluster<'_> {
         Ok(back)
     }
 
-    /// Returns the longest time without a response of any client since `from`.
+    /// Returns the longest that any client has gone without a response since `from`.
     pub fn longest_gap(&self, from: Duration) -> Duration {
         let to = self.run.now();
         self.timelines.iter().map(|timeline| timeline.longest_gap(from, to)).max().unwrap_or_default()
@@ -137,7 +137,7 @@ impl Cluster<'_> {
         Ok(summary)
     }
 
-    /// Truncates some of the last batches of a log, and a part of one more.
+    /// Cuts up to 20 batches off the end of a log, usually leaving a partial batch. Returns a description.
     fn truncate_log(&mut self, folder: &std::path::Path) -> Result<String> {
         let path = crate::kit::segments::segments(folder)?.pop_last().context("no segment")?.1;
         let bytes = std::fs::read(&path)?;

@@ -1,5 +1,5 @@
-//! Long and slow links between nodes. Bytes are delayed, queue up, and share the bandwidth with other connections on
-//! the same link.
+//! High-latency, low-bandwidth links between nodes. Bytes are delayed, queue up, and share the bandwidth with other
+//! connections on the same link.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};

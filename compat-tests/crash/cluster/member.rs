@@ -20,7 +20,7 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Session timeout that no failure of a node exceeds.
+/// Session timeout, longer than any injected outage.
 const SESSION_MS: i32 = 45_000;
 /// Retriable error codes: the coordinator is loading, unknown or moving, or too few replicas are in sync.
 const RETRIABLE: [i16; 7] = [7, 14, 15, 16, 19, 20, 56];
@@ -33,13 +33,13 @@ pub struct Member {
     pub group: String,
     id: StrBytes,
     generation: i32,
-    /// The last offset that was sent, and below it the last acknowledged one.
+    /// The last offset that was sent, whether or not it was acknowledged.
     sent: i64,
     acknowledged: i64,
     /// Number of times that the member has joined.
     pub joins: u64,
-    /// Accepts an older committed offset for a moment. A new coordinator of Apache Kafka loads only records below the
-    /// high watermark that it knows, which is outdated until its followers have fetched.
+    /// True if a stale committed offset is tolerated temporarily. A new coordinator of Apache Kafka loads only records
+    /// below the high watermark that it knows, which is outdated until its followers have fetched.
     pub allows_stale_reads: bool,
 }
 

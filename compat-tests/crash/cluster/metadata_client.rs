@@ -24,7 +24,7 @@ pub struct MetadataClient<'a> {
 }
 
 impl<'a> MetadataClient<'a> {
-    /// Creates a client. Different numbers start with different nodes.
+    /// Creates a client. `number` selects the node that it contacts first.
     pub fn new(run: &'a TestRun, number: usize) -> Self {
         Self { run, at: number, connection: None }
     }
@@ -82,8 +82,8 @@ impl<'a> MetadataClient<'a> {
         Ok((format!("{}:{}", leader.host.as_str(), leader.port), found.leader_epoch))
     }
 
-    /// Waits until the leader of each partition responds. Apache Kafka's leader rejects a producer's first batch
-    /// before that, and may accept the second one a moment later.
+    /// Waits until the leader of each partition responds. Otherwise Apache Kafka may reject a producer's first batch
+    /// and accept the second one a moment later.
     ///
     /// # Errors
     /// Time limit exceeded.

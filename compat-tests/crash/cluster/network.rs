@@ -117,7 +117,7 @@ impl Network {
             open.any(|it| fs::read_link(it.path()).is_ok_and(|to| to.as_os_str() == socket.as_str()))
         };
         let found = processes.iter().find(|(_, process)| has(process));
-        Ok(*found.context("a stranger's connection")?.0)
+        Ok(*found.context("the connection is not from a node")?.0)
     }
 }
 

@@ -1,5 +1,5 @@
 //! Three brokers that can be killed, shut down, paused and restarted. Each is a controller too, or all run under a
-//! separate controller of another kind.
+//! separate controller (Apache Kafka or Ottla).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

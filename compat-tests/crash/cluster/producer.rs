@@ -15,7 +15,7 @@ use crate::pause;
 use crate::raw::{Connection, frames};
 use crate::rng::Rng;
 
-/// Like `request.timeout.ms`, but shorter, so that a paused leader does not look like a missing one.
+/// Like `request.timeout.ms`, but shorter, so that the producer soon gives up on a paused leader.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Error codes that are retried: the leader has changed, too few replicas are in sync, or the request has timed out.
 const RETRIABLE: [i16; 10] = [3, 5, 6, 7, 8, 19, 20, 56, 74, 75];

@@ -70,7 +70,7 @@ impl Timeline {
         longest.max(to.saturating_sub(last))
     }
 
-    /// Removes older entries, which no caller needs any more.
+    /// Discards the exchanges whose response arrived before `before`.
     pub fn discard_before(&self, before: Duration) {
         self.exchanges().retain(|exchange| exchange.received >= before);
     }

@@ -82,7 +82,7 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
         }
         ended
     })?;
-    // The test is over, so these consumers stop at the end.
+    // The test is over, so these consumers stop at the end of the log.
     history.views.extend(views("a new consumer").map(|view| consumer::run(&run, view)));
     run.no_fault()?;
     for mut producer in producers {
@@ -105,7 +105,7 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
     ))
 }
 
-/// Waits until as many more transactions are committed as there are producers.
+/// Waits until another `PRODUCERS` transactions have been committed.
 fn wait_for_commits(run: &TestRun, commits: &AtomicU64) -> Result<()> {
     let (since, before) = (Stopwatch::start(), commits.load(Ordering::Acquire));
     while commits.load(Ordering::Acquire) < before + PRODUCERS as u64 {

@@ -91,7 +91,7 @@ fn write_some(partition: &Path, rng: &mut Rng) -> Result<()> {
     Ok(())
 }
 
-/// Returns the recovery point in the checkpoint, for the message.
+/// Returns the recovery point in the checkpoint, for the round's summary.
 fn recovery_point(log_dir: &Path, topic: &str) -> Result<String> {
     let text = std::fs::read_to_string(log_dir.join("recovery-point-offset-checkpoint"))?;
     let line = text.lines().find_map(|line| line.strip_prefix(&format!("{topic} 0 ")));

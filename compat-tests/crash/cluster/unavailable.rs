@@ -13,8 +13,8 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::Connection;
 
-/// Time for which no produce or commit may be acknowledged.
-const LOOK: Duration = Duration::from_secs(3);
+/// Observation period with two nodes down, during which no produce or commit may be acknowledged.
+const OBSERVATION: Duration = Duration::from_secs(3);
 
 impl Cluster<'_> {
     /// Pauses a node (SIGSTOP) until the others have removed it from every ISR, and resumes it.
@@ -50,7 +50,7 @@ impl Cluster<'_> {
         }
         let at = self.run.now();
         let acknowledged: Vec<u64> = self.progress.iter().map(|it| it.load(Ordering::Acquire)).collect();
-        pause::until(Stopwatch::start(), LOOK);
+        pause::until(Stopwatch::start(), OBSERVATION);
         for timeline in self.timelines.iter().filter(|timeline| timeline.kind != RequestKind::Read) {
             let after = timeline.first_response(at);
             let (what, topic, partition) = (timeline.kind.text(), timeline.topic, timeline.partition);

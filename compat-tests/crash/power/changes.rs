@@ -23,7 +23,7 @@ pub struct TopicChanges {
     /// Existing topics, and the configuration value of each.
     topics: BTreeMap<String, u64>,
     deleted: Vec<String>,
-    /// Topic of the request without a response, if there is one. Both its old and its new state are valid.
+    /// Topic of the request in flight, if any. Both its old and its new state are valid.
     pending: Option<String>,
     pub acknowledged: u64,
 }
@@ -70,11 +70,10 @@ impl TopicChanges {
         self.acknowledged += 1;
     }
 
-    /// Compares the metadata with the responses, and waits until each topic has a leader that responds. Accepts
-    /// either outcome of the request without a response.
+    /// Compares the metadata with the responses, and waits until each topic has a leader that responds. Accepts either
+    /// outcome of the request that was in flight.
     ///
-    /// # Errors
-    /// A topic is lost, exists although it was deleted, or has another configuration value.
+    /// # Errors A topic is lost, exists although it was deleted, or has the wrong configuration value.
     pub fn check(&mut self, connection: &mut Connection) -> Result<()> {
         if let Some(name) = self.pending.take() {
             let was = self.topics.remove(&name);

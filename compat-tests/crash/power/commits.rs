@@ -1,4 +1,4 @@
-//! Offsets committed until a power cut. The remaining offset must have been sent, and must not be older than the last
+//! Offsets committed until a power cut. The surviving offset must have been sent, and must not be older than the last
 //! one known to be on disk.
 
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -14,15 +14,16 @@ const SIZE: u64 = 1 << 30;
 /// Time limit for the kernel to release a file system after its processes were killed.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
-/// `FS_IOC_SHUTDOWN` with the flag that does not flush the journal, as `godown` of xfstests uses it. ext4 and xfs share
-/// the number.
+/// A Perl script that calls `FS_IOC_SHUTDOWN` without flushing the journal, like xfstests' `godown`. The ioctl number
+/// is the same for ext4 and xfs.
 const SHUTDOWN: &str = "use Fcntl; sysopen(my $dir, $ARGV[0], O_RDONLY) or die \"open: $!\\n\"; \
                         my $flag = pack('L', 2); ioctl($dir, 0x8004587d, $flag) or die \"ioctl: $!\\n\";";
 
-/// ext4 commits its journal every ten minutes here, so that few writes reach the disk by chance. With
-/// `auto_da_alloc`, its default, ext4 writes a file's data before a rename that replaces another file, which hides a
-/// missing sync. `nodelalloc` writes the data of all files with each journal commit. `data=writeback` together with
-/// `nodelalloc` is left out: files would show blocks of deleted files, which no log can distinguish from its own data.
+/// Mount options for ext4. The journal is committed only every ten minutes, so that few writes reach the disk by
+/// chance. With `auto_da_alloc`, its default, ext4 writes a file's data before a rename that replaces another file,
+/// which hides a missing sync. `nodelalloc` writes the data of all files with each journal commit. `data=writeback`
+/// together with `nodelalloc` is left out: files would show blocks of deleted files, which no log can distinguish from
+/// its own data.
 const EXT4: [&str; 4] = [
     "commit=600,data=ordered,noauto_da_alloc",
     "commit=600,data=writeback,noauto_da_alloc",
@@ -122,7 +123,7 @@ impl Disk {
         run(Command::new("perl").args(["-e", SHUTDOWN]).arg(&self.at)).context("FS_IOC_SHUTDOWN")
     }
 
-    /// Mounts the file system again after a power cut, which replays its journal. No process may use it any more.
+    /// Mounts the file system again after a power cut, which replays its journal. No process may still be using it.
     ///
     /// # Errors
     /// The file system cannot be mounted.

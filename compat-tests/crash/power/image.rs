@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 /// Clean shutdown file: with it, the next start skips recovery and trusts the files as they are.
 const MARKER: &str = ".kafka_cleanshutdown";
-/// The metadata log has a journal of its own, and is completed from it.
+/// The metadata log's directory. It is not compared, because it is recovered from its own journal.
 const METADATA: &str = "__cluster_metadata-0";
 
 /// Length and checksum of each file, by its path in the directory.

@@ -20,7 +20,7 @@ pub const SYNCED: Workload = Workload { topic: "synced", partitions: PARTITIONS,
 /// of the acknowledged ones.
 pub const PLAIN: Workload = Workload { topic: "plain", partitions: PARTITIONS, max_batch: 20, make: raw };
 
-/// Small segments, because most faults need some that have rolled.
+/// Small segments, because most bugs show only after segments have rolled.
 const CONFIGS: [(&str, &str); 1] = [("internal.segment.bytes", "49152")];
 
 /// Producers of both topics, and the offset below which each partition is known to be on disk.

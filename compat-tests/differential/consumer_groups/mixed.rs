@@ -17,7 +17,7 @@ fn wants(version: u8, owned: &[i32]) -> Bytes {
     let text = |it: &str| [&(it.len() as u16).to_be_bytes()[..], it.as_bytes()].concat();
     let mut bytes = vec![0, version, 0, 0, 0, 1];
     bytes.extend(text(TOPIC));
-    bytes.extend([0xff; 4]); // No data of the user's.
+    bytes.extend([0xff; 4]); // Null user data.
     if version >= 1 {
         bytes.extend(u32::from(!owned.is_empty()).to_be_bytes());
         if !owned.is_empty() {

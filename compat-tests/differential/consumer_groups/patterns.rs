@@ -152,7 +152,7 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     }
     describe(client, "nobody", group)?;
 
-    // A topic that is created later is found, ten seconds after the last resolution at the earliest.
+    // A topic that is created later is matched, ten seconds after the last resolution at the earliest.
     let group = "c-pattern-later";
     send(client, "a pattern that matches nothing", &by(joins(group, "a", &[]), "later-.*"))?;
     send(client, "nothing", &heartbeat(group, "a", 1))?;

@@ -48,8 +48,8 @@ fn synced(group: &str, member: &str, generation: i32, assignments: &[&str]) -> S
     with_protocol(sync(group, member, generation, assignments), "consumer", "range")
 }
 
-/// Creates a stable group with one member. It joins with version 3, in one request: an empty group may be deleted
-/// before a second one.
+/// Creates a stable group with one member. The member joins with version 3, which takes a single request: the empty
+/// group could be deleted between two requests. Returns the member id.
 fn stable_group_of_one(client: &mut Client, group: &str, session: i32, rebalance: i32) -> Result<String> {
     let joined = client.call(3, &within(group, "", session, rebalance))?;
     let member = joined.member_id.to_string();
@@ -110,7 +110,8 @@ fn one_silent_member(client: &mut Client) -> Result<()> {
 
 /// A member sends heartbeats, but does not rejoin in a rebalance.
 fn missed_rebalance(client: &mut Client) -> Result<()> {
-    // The requests below must be done before this timeout passes again: the second member sends no assignment either.
+    // The requests below must be done before the rebalance timeout expires again: the second member sends no assignment
+    // either.
     let group = "late";
     let first = &stable_group_of_one(client, group, 30_000, 3_000)?;
     let second = client.call(9, &within(group, "", 30_000, 3_000))?.member_id;
@@ -141,7 +142,8 @@ fn leader_without_assignments(client: &mut Client) -> Result<()> {
 fn unused_member_id(client: &mut Client) -> Result<()> {
     let group = "pending";
     let Some(given) = client.send("gets a member id", 9, &within(group, "", 100, 1_000))? else { return Ok(()) };
-    // Sessions end in the order in which they begin, and a group without offsets is deleted with its last member.
+    // Wait for the member id to expire, using a second group as a timer: its session expires later, and a group without
+    // offsets is deleted with its last member.
     stable_group_of_one(client, "barrier", 2_000, 2_000)?;
     wait_for(client, "barrier", "Dead")?;
     client.send("the member id has expired", 9, &within(group, &given.member_id, 100, 1_000))?;

@@ -18,7 +18,7 @@ use super::super::requests::{name, s};
 use crate::kit::Stopwatch;
 
 pub const TOPIC: &str = "grouped";
-/// A subscription to that topic in version 0. Apache Kafka's coordinator fails on a malformed one and never responds.
+/// A subscription to [`TOPIC`] in version 0. Apache Kafka's coordinator fails on a malformed one and never responds.
 pub const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x07grouped\xff\xff\xff\xff";
 
 /// Waits until `__consumer_offsets` exists and the partitions of these groups are loaded.
@@ -131,7 +131,7 @@ pub fn wait(client: &mut Client, what: &str, condition: impl FnMut(&mut Client) 
     wait_seconds(client, what, 60, condition)
 }
 
-/// The same as [`wait`], with another time limit.
+/// The same as [`wait`], with the given time limit.
 ///
 /// # Errors
 /// The condition does not hold within that many seconds.

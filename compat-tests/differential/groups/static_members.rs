@@ -44,8 +44,8 @@ fn stable(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Returns the generation in which this version's member joins. Each member leaves an empty group behind, which is a
-/// generation too.
+/// Returns the generation in which this version's member joins. Each earlier member bumped the generation twice: by
+/// joining and by leaving.
 fn first_generation(version: i16) -> i32 {
     2 * i32::from(version - 5) + 1
 }

@@ -17,7 +17,7 @@ use crate::pause;
 
 /// `offsets.commit.timeout.ms`: a commit that is not replicated by then gets an error.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Longest time in milliseconds in which Ottla responds to a request that writes nothing.
+/// Time limit in milliseconds for Ottla to respond to a request that writes nothing.
 const MAX_READ_MS: u128 = 100;
 
 /// Configures timeouts so that a paused broker stays in the ISR for longer than a commit waits.

@@ -43,7 +43,7 @@ pub fn run<'a>(requests: impl Iterator<Item = (&'a str, &'a Burst)>, limit: Dura
     responses
 }
 
-/// Returns true if all responses came in time.
+/// Sends one burst. Returns true if all responses came in time.
 fn one(
     address: &str,
     stream: &mut Option<TcpStream>,

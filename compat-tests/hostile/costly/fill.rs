@@ -9,7 +9,7 @@ use crate::schema::{Field, FieldType, NUMBERED_INT, Schema, Value};
 pub const TOPIC: &str = "costly";
 /// Group in the requests. It has members and many committed offsets.
 pub const GROUP: &str = "costly";
-/// Highest number of array elements in a request, less some for the arrays around.
+/// Highest number of array elements in a request, minus a few for the enclosing arrays.
 const ENTRIES: usize = 250_000 - 10;
 const UNKNOWN: &str = "no-such-####";
 
@@ -17,10 +17,10 @@ const UNKNOWN: &str = "no-such-####";
 #[derive(Clone, Copy, Debug)]
 pub struct Fill<'a> {
     pub version: i16,
-    /// Path of the long array (`Topics.Partitions`), and its length; 0 is the highest permitted length.
+    /// Path of the long array (`Topics.Partitions`), and its length; 0 means the highest permitted length.
     pub many: (&'a str, usize),
-    /// The array's elements have different names, most of which do not exist. Otherwise all elements name the same
-    /// existing entity.
+    /// True if the array's elements have different names, most of which do not exist. Otherwise all elements name the
+    /// same existing entity.
     pub distinct: bool,
     /// Fields with special values, by path; `Topics[]` sets each element.
     pub sets: &'a [(&'a str, Value)],

@@ -25,7 +25,7 @@ const COMMIT_METADATA: usize = 1000;
 const MEMBER_METADATA: usize = 200_000;
 const SUBSCRIPTIONS: usize = 5000;
 
-/// Creates both groups.
+/// Creates the classic group and the consumer group that the expensive requests refer to.
 ///
 /// # Errors
 /// A coordinator rejects a valid request.
@@ -55,7 +55,7 @@ pub fn prepare(nodes: &Nodes) -> Result<()> {
         .with_rebalance_timeout_ms(SESSION_MS)
         .with_protocol_type(StrBytes::from_static_str("consumer"))
         .with_protocols(vec![protocol]);
-    // The newest version in which a member can join without an id.
+    // Version 3 is the newest in which a member joins with a single request (before KIP-394).
     let joined = connection.call(3, &request)?;
     ensure!(joined.error_code == 0, "JoinGroup returned error {}", joined.error_code);
     let assignment = SyncGroupRequestAssignment::default().with_member_id(joined.member_id.clone());

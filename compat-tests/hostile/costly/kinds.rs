@@ -103,7 +103,7 @@ fn by_hand(node_id: i32) -> Vec<ByHand> {
         ("a wide topic's metadata 20,000 times", 3, None, "Topics", 20_000, false, vec![]),
         ("9,000 topics validated", 19, None, "Topics", 9000, true, vec![]),
         ("fetch sessions of 250,000 partitions", 1, None, "Topics.Partitions", 0, true, session),
-        // The newest version in which a member can join without an id.
+        // Version 3 is the newest in which a member joins with a single request (before KIP-394).
         ("members with 100,000 protocols", 11, Some(3), "Protocols", 100_000, true, joining),
     ]
 }
@@ -118,7 +118,7 @@ fn usual(key: i16) -> Vec<(&'static str, Value)> {
         11 => vec![("SessionTimeoutMs", Value::Int(10_000)), ("MemberId", text(""))],
         // DeleteTopics.
         20 => vec![("Topics.Name", text("no-such-topic")), ("TopicNames[]", text("no-such-topic"))],
-        // DescribeAcls: any.
+        // DescribeAcls: a filter that matches every ACL.
         29 => {
             let fields = ["ResourceTypeFilter", "PatternTypeFilter", "Operation", "PermissionType"];
             fields.map(|field| (field, Value::Int(1))).to_vec()

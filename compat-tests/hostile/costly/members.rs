@@ -26,8 +26,8 @@ pub enum Subscriptions {
     Expressions,
 }
 
-/// Lets `count` members join `group` in the cluster of the broker at `address`. Then creates a topic, which changes
-/// the result of every subscription, and lets each member fetch its assignment once. Returns the duration.
+/// Lets `count` members join `group` in the cluster of the broker at `address`. Then creates a topic, which makes the
+/// coordinator resolve the subscriptions again, and lets each member fetch its assignment once. Returns the duration.
 ///
 /// # Errors
 /// A member is rejected.

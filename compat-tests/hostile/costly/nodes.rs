@@ -37,7 +37,7 @@ pub struct LeaderState {
 }
 
 impl Nodes {
-    /// Starts 1 or 3 new nodes, and creates both topics.
+    /// Starts 1 or 3 new nodes, and creates the honest clients' topic and the attackers' topic.
     ///
     /// # Errors
     /// A node does not start, or a topic does not become available.

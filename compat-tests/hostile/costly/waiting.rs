@@ -49,7 +49,7 @@ fn wait(address: &str, frame: &[u8], stop: &AtomicBool) -> Result<()> {
     for _ in 0..CONNECTIONS {
         let mut stream = client::open(address)?;
         for _ in 0..EACH {
-            // A broker stops reading when it has enough of them.
+            // A broker stops reading once too many fetches are pending.
             if stream.write_all(frame).is_err() {
                 break;
             }

@@ -18,7 +18,8 @@ pub struct RequestTimer {
 }
 
 impl RequestTimer {
-    /// Starts to measure a request. Returns `None` if no client has a `request_percentage` quota.
+    /// Starts to measure a request. Returns `None` if no client has a `request_percentage` quota, or if only brokers
+    /// send this request.
     pub fn start(managers: &Arc<QuotaManagers>, context: &Context) -> Option<Self> {
         let is_measured = managers.request.is_enabled() && !is_of_broker(context);
         is_measured.then(|| {
@@ -36,8 +37,8 @@ impl RequestTimer {
         polled
     }
 
-    /// Continues to measure the part of the request that overlaps with later ones. Requests of followers, and those
-    /// that expect no response, are not counted.
+    /// Stops the timer, or hands it to the future of a delayed response so that its polls are measured too. Requests
+    /// from followers and requests without a response are not charged.
     pub fn finish(timer: Option<Self>, outcome: ServeResult<FileSlice>) -> ServeResult<FileSlice> {
         let Some(mut timer) = timer else { return outcome };
         let has_response = match &outcome {

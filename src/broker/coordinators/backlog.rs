@@ -18,8 +18,8 @@ pub(super) enum Job<M: CoordinatorShard> {
     Deadlines(Timestamp),
 }
 
-/// The queue. Its length is bounded by the per-connection limit on requests in flight. It has at most one entry for
-/// deadlines.
+/// The queue. Its length is bounded by the per-connection limit on requests in flight. It holds at most one
+/// `Job::Deadlines`.
 pub(super) struct Backlog<M: CoordinatorShard> {
     jobs: Mutex<VecDeque<Job<M>>>,
     /// True while a thread processes the queue.
@@ -33,7 +33,7 @@ impl<M: CoordinatorShard> Default for Backlog<M> {
 }
 
 impl<M: CoordinatorShard> Backlog<M> {
-    /// Returns true if events are queued; later events must be queued after them.
+    /// Returns true while a thread drains the queue. New events must then be queued too, to keep their order.
     pub(super) fn is_busy(&self) -> bool {
         self.busy.load(Ordering::Acquire)
     }
@@ -45,7 +45,7 @@ impl<M: CoordinatorShard> Backlog<M> {
         !self.busy.swap(true, Ordering::AcqRel)
     }
 
-    /// Returns the next job. `None` ends the thread.
+    /// Returns the next job. If there is none, marks the queue as idle, and the caller must stop draining it.
     pub(super) fn next(&self) -> Option<Job<M>> {
         let mut jobs = self.jobs.lock();
         let next = jobs.pop_front();
@@ -55,7 +55,7 @@ impl<M: CoordinatorShard> Backlog<M> {
         next
     }
 
-    /// Drops all jobs. Their requests get no reply.
+    /// Drops all jobs. Their reply channels close, so their requests fail with NOT_COORDINATOR.
     pub(super) fn clear(&self) {
         let mut jobs = self.jobs.lock();
         self.busy.store(false, Ordering::Release);

@@ -10,7 +10,7 @@
 //! When the leadership ends, the coordinator resigns in any phase, and `send()` returns NOT_COORDINATOR.
 //!
 //! Cheap decisions run on the thread that handles the request. Expensive ones run on a blocking thread, in the order of
-//! their arrival (see [`super::backlog`]), so that no socket waits for a large group.
+//! their arrival (see [`super::backlog`]), so that a large group cannot stall a network thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,8 +30,8 @@ use super::shard::{CoordinatorShard, ShardEffect};
 use super::writer::{WriteError, Writer};
 use crate::partition::Partition;
 
-/// Time that a request waits for the decision in progress before it is queued. Decisions on the network threads take
-/// microseconds.
+/// Maximum wait for the state machine's lock before a request is queued in the backlog instead. Decisions on the
+/// network threads take microseconds.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The reply of a coordinator, or the error of the request.
@@ -41,7 +41,7 @@ pub type CoordinatorResult<M> = Result<<M as CoordinatorShard>::Reply, ErrorCode
 pub enum PendingReply<M: CoordinatorShard> {
     /// The reply is known.
     Now(CoordinatorResult<M>),
-    /// The reply follows. A closed channel means that the coordinator has resigned.
+    /// The reply will arrive on this channel. A closed channel means that the coordinator has resigned.
     Later(oneshot::Receiver<CoordinatorResult<M>>),
 }
 
@@ -74,7 +74,7 @@ pub(super) struct Core<M: CoordinatorShard> {
     parked: bool,
     /// Time of the next check for replies that have waited too long for their commit.
     timeout_check_at: Option<Timestamp>,
-    /// True while the backlog has an entry for deadlines, so that the timer ignores them.
+    /// True while a `Job::Deadlines` is in the backlog. The timer ignores the state machine's deadlines meanwhile.
     deadlines_queued: bool,
     /// The deadline that the timer waits for.
     timer_deadline: Option<Timestamp>,
@@ -119,8 +119,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         })
     }
 
-    /// Returns true if this is the coordinator of the partition in its current leader epoch. A topic that is created
-    /// again has new partitions, although the epoch may be the same.
+    /// Returns true if this is the coordinator of the partition in its current leader epoch. Compares partitions by
+    /// identity, because a recreated topic may have the same leader epoch.
     pub fn serves(&self, partition: &Arc<Partition>) -> bool {
         Arc::ptr_eq(&self.partition, partition) && self.epoch == partition.leader_epoch()
     }
@@ -190,8 +190,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         Ok(PendingReply::Later(receiver))
     }
 
-    /// Sends an event that has no reply. It is dropped while the coordinator loads: the events after loading contain
-    /// the current state.
+    /// Sends an event that has no reply. It is dropped while the coordinator loads: the initial events sent after
+    /// loading bring it up to date.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
         match self.lock_if_idle(&event) {
             Ok(Some(mut core)) => self.handle_event(&mut core, event),
@@ -218,7 +218,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         self.resigned.load(Ordering::Acquire)
     }
 
-    /// Locks the state machine if it is idle and the event is cheap; otherwise the event has to be queued.
+    /// Locks the state machine if it is idle and the event is cheap; otherwise returns `None`, and the caller must
+    /// queue the event.
     fn lock_if_idle(&self, event: &M::Event) -> Result<Option<MutexGuard<'_, Core<M>>>, ErrorCode> {
         if self.has_resigned() {
             return Err(ErrorCode::NotCoordinator);
@@ -314,7 +315,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Runs a command while the state machine continues.
+    /// Runs a command in a background task, and feeds its result back as an event.
     fn run_command(self: &Arc<Self>, command: M::Command) {
         let this = self.clone();
         drop(host::task::spawn(async move {
@@ -330,7 +331,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         self.apply_effects(core, effects, Ok(()));
     }
 
-    /// Parks on the partition while replies wait for the high watermark, and only then.
+    /// Subscribes to the partition's high watermark while there are uncommitted records, and unsubscribes afterwards.
     fn watch_commits(self: &Arc<Self>, core: &mut Core<M>, now: Timestamp) {
         match (core.shard.is_fully_committed(), core.parked) {
             (true, true) => {
@@ -346,7 +347,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             _ => {}
         }
         if core.parked {
-            // At most one check per timeout, not one for each commit.
+            // Keep a timeout check that is already scheduled, so that the timer is not reset for every write.
             core.timeout_check_at.get_or_insert_with(|| now.plus_ms(self.runtime.config.commit_timeout_ms));
         }
     }
@@ -490,7 +491,7 @@ impl<M: CoordinatorShard> Core<M> {
         }
     }
 
-    /// Returns the next deadline of the state machine or of a reply.
+    /// Returns the state machine's next deadline or the next commit timeout check, whichever is earlier.
     fn deadline(&self) -> Option<Timestamp> {
         self.machine_deadline().into_iter().chain(self.timeout_check_at).min()
     }

@@ -12,13 +12,13 @@ use super::shard::CoordinatorShard;
 /// Limit for the size of a decompressed batch.
 const MAX_DECOMPRESSED_BYTES: usize = 256 * 1024 * 1024;
 
-/// The records of a partition.
+/// The result of replaying a partition.
 pub struct LoadedLog<S> {
     /// The state after all records, committed or not.
     pub state: S,
     /// The log end offset.
     pub end: Offset,
-    /// The scopes of the records that were above the high watermark.
+    /// The parts of the state that were changed by records above the high watermark.
     pub uncommitted: BTreeSet<Scope>,
 }
 

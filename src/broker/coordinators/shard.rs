@@ -44,7 +44,7 @@ pub trait CoordinatorShard:
     /// Returns the event of a request; `to` is the token for its reply.
     fn request_event(to: u64, request: Self::Request) -> Self::Event;
 
-    /// Returns the event that follows when all records of the partition have been replayed, before any request.
+    /// Returns the event to send once all records of the partition have been replayed, before any request.
     fn loaded_event() -> Self::Event;
 
     /// Returns the event to send when [`CoordinatorShard::next_deadline`] is reached.
@@ -56,15 +56,15 @@ pub trait CoordinatorShard:
     /// Returns true if an effect is a reply. Replies time out; commands wait until their records are committed.
     fn is_reply(effect: &Self::Effect) -> bool;
 
-    /// Runs a command while the state machine continues. The returned event is its result, if it has one. `epoch` is the
-    /// leader epoch of the coordinator.
+    /// Runs a command concurrently with the state machine. The returned event is its result, if it has one. `epoch` is
+    /// the leader epoch of the coordinator.
     fn run_command(
         command: Self::Command,
         epoch: LeaderEpoch,
         services: Arc<Self::Services>,
     ) -> impl Future<Output = Option<Self::Event>> + Send + 'static;
 
-    /// Returns the check for the transactional records that an event writes.
+    /// Returns how the log must validate the producer of any transactional records that an event writes.
     fn transaction_check(_: &Self::Event) -> TransactionCheck {
         TransactionCheck::EpochOnly
     }

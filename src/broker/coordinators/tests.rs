@@ -23,7 +23,7 @@ struct Sum {
     gate: Gate,
 }
 
-/// Locked by a test to make a decision take long.
+/// Locked by a test to block a decision.
 type Gate = Arc<Mutex<()>>;
 
 /// A request that gets its reply at the next tick.
@@ -194,7 +194,7 @@ async fn send(coordinator: &Arc<Coordinator<Sum>>, request: i64) -> Result<i64, 
     coordinator.send(request)?.result().await
 }
 
-/// Sends a request, again if the coordinator is still loading.
+/// Sends a request, and retries while the coordinator is loading.
 async fn send_when_loaded(coordinator: &Arc<Coordinator<Sum>>, request: i64) -> Result<i64, ErrorCode> {
     loop {
         match send(coordinator, request).await {
@@ -292,7 +292,7 @@ async fn a_deadline_does_not_overtake_requests_that_arrived_before_it() {
     let coordinator = start(&partition(dir.path(), &[1]), runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&coordinator, 0).await, Ok(0));
     let until_tick = coordinator.send(REPLY_AT_TICK).unwrap();
-    // The tick is due after 20 ms, while these are processed.
+    // The tick is due after 20 ms, while these requests are still being processed.
     let long: Vec<_> = (0..40).map(|_| coordinator.send(BUSY).unwrap()).collect();
     let heartbeat = coordinator.send(COUNT_WAITING).unwrap();
     assert_eq!(heartbeat.result().await, Ok(1), "the tick was processed before a request that had arrived earlier");

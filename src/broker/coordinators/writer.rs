@@ -20,7 +20,7 @@ const MAX_FRAMING: usize = 32;
 pub enum WriteError {
     /// The log rejected the batch; later writes may succeed.
     Rejected(ErrorCode),
-    /// The log differs from the coordinator's state, or it is unknown whether it has the records.
+    /// The log differs from the coordinator's state, or it is unknown whether the records were written.
     Diverged(String),
 }
 
@@ -83,7 +83,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Encodes the records into batches, usually a single one.
+    /// Encodes the records. Returns the first batch and any further ones separately, so that the usual single batch
+    /// needs no `Vec`.
     fn batches<M: CoordinatorShard>(
         &mut self,
         append: &Append<M::Record>,

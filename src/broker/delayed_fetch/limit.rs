@@ -8,17 +8,17 @@ use wire::Session;
 
 /// Maximum number of partitions in parked fetches. Applies separately to consumers and to followers.
 const PARTITIONS: usize = 500_000;
-/// A connection may use a quarter of the free capacity, so that a few greedy connections cannot exhaust it.
+/// A consumer's connection may use a quarter of the free capacity, so that a few greedy connections cannot exhaust it.
 const SHARE: usize = 4;
 
-/// The limits. Followers have their own, since acks=all waits for their fetches.
+/// The capacity for parked fetches. Followers have a separate budget, since acks=all waits for their fetches.
 #[derive(Debug)]
 pub struct DelayedFetchLimit {
     consumers: Arc<Semaphore>,
     followers: Arc<Semaphore>,
 }
 
-/// The partitions of one parked fetch, released when it is dropped.
+/// The capacity reserved for one parked fetch, released on drop.
 #[derive(Debug)]
 pub struct DelayedFetchPermit {
     of_connection: Arc<AtomicUsize>,

@@ -24,7 +24,7 @@ impl Case {
         Self { log, fetches: DelayedFetches::default(), _dir: dir }
     }
 
-    /// Appends a batch of exactly so many bytes.
+    /// Appends a batch of exactly `bytes` bytes.
     fn append(&self, bytes: usize) {
         let empty = batch(0).len();
         let batch = (0..bytes).rev().map(|value| batch(value.min(bytes - empty))).find(|batch| batch.len() == bytes);

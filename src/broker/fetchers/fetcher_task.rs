@@ -97,7 +97,7 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
     }
 }
 
-/// Waits until partitions are added or removed, or until `wake`.
+/// Waits until partitions are added, or until the uptime `wake`.
 async fn idle(leader: &LeaderFetcher, wake: Option<Timestamp>) {
     match wake.map(|wake| wake.ms_since(host::clock::uptime()).max(1).unsigned_abs()) {
         Some(ms) => {

@@ -73,7 +73,7 @@ async fn offsets_of_a_topic_that_is_deleted_while_the_coordinator_loads_are_dele
     create_topics(address).await;
     assert_eq!(commit(&node).await, Ok(()));
     assert_eq!(committed(&node).await, 5);
-    // The metadata without the topic makes the broker start its coordinators again.
+    // Stop the coordinators, so that the metadata update that deletes the topic makes them reload.
     node.groups.resign();
     let topic = DeleteTopicState::default().with_name(Some(StrBytes::from_static_str(TOPIC).into()));
     let deleted = send(address, 6, DeleteTopicsRequest::default().with_topics(vec![topic])).await;

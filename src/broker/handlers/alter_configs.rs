@@ -67,7 +67,7 @@ impl Handle<AlterConfigsRequest> for Node {
 /// Type and name of a requested resource, and its error if this broker rejects it.
 type CheckedResource = ((i8, StrBytes), Option<ConfigError>);
 
-/// Merges the errors with the controller's results for the other resources, in the order of the request.
+/// Merges this broker's rejections with the controller's results for the other resources, in the order of the request.
 fn merge<T>(
     checked: Vec<CheckedResource>,
     results: Vec<T>,
@@ -82,7 +82,8 @@ fn merge<T>(
 }
 
 impl Node {
-    /// Removes the resources that this broker rejects; the rest is for the controller.
+    /// Removes the resources that this broker rejects; the rest are to be forwarded to the controller. Returns the
+    /// outcome of the check for every resource, in request order.
     fn take_rejected<R>(&self, resources: &mut Vec<R>, key: impl Fn(&R) -> (i8, StrBytes)) -> Vec<CheckedResource> {
         let mut checked = Vec::with_capacity(resources.len());
         resources.retain(|resource| {

@@ -1,5 +1,6 @@
-//! DescribeDelegationToken 1 to 3, and the requests about delegation tokens that the controller decides (KIP-48,
-//! KIP-373). The security protocol of the client is known only here.
+//! DescribeDelegationToken 1 to 3, and the requests to create, renew and expire tokens, which are forwarded to the
+//! controller (KIP-48, KIP-373). The broker first checks that the connection may request tokens, because the controller
+//! does not know the client's security protocol.
 
 use kafka_protocol::messages::describe_delegation_token_response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,

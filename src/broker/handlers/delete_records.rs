@@ -105,8 +105,8 @@ impl Node {
         }
     }
 
-    /// Deletes the records on this leader; offset -1 is the high watermark. Returns the offset that all replicas must
-    /// reach.
+    /// Deletes the records on this leader; offset -1 means the high watermark. Returns the partition and the log start
+    /// offset that all replicas must reach.
     fn delete_before(&self, topic: &str, index: i32, offset: i64) -> Result<(Arc<Partition>, Offset), ErrorCode> {
         if TopicName::from(topic).is_internal() {
             return Err(ErrorCode::InvalidTopicException);

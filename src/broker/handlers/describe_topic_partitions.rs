@@ -32,7 +32,7 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
         let mut first_partition = 0;
         if let Some(cursor) = &request.cursor {
             let start = TopicName::from(cursor.topic_name.to_string());
-            // The cursor must be at one of the named topics.
+            // The cursor must point to one of the requested topics.
             if cursor.partition_index < 0 || !(all_topics || names.contains(&start)) {
                 return reject(&request, ErrorCode::InvalidRequest).into();
             }

@@ -22,8 +22,8 @@ const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 
 impl Handle<FetchRequest> for Node {
     async fn handle(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
-        // A session may have more partitions than the request. Followers' fetches are not moved to another thread:
-        // acks=all waits for them.
+        // Move large fetches off the network thread, judging by the session: an incremental request lists only some of
+        // its partitions. Followers' fetches are never moved: acks=all waits for them.
         let is_long = replica_of(&request) < 0 && self.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
             return self.fetch(context, request);
@@ -159,7 +159,7 @@ impl Node {
         }
     }
 
-    /// Marks the partitions that the client may not read. Followers may read all or none.
+    /// Marks the partitions that the client may not read. A follower needs CLUSTER_ACTION, which covers all partitions.
     fn authorize_fetch(
         &self,
         context: &Context,

@@ -33,7 +33,7 @@ impl Handle<ListGroupsRequest> for Node {
                     Ok(Response::ListGroups(groups)) => {
                         response.groups.extend(groups.into_iter().filter(&is_visible).map(to_response));
                     }
-                    // The partition has another coordinator now, which lists its groups.
+                    // Skip a partition that has moved: its new coordinator lists its groups.
                     Err(ErrorCode::NotCoordinator) => {}
                     Ok(_) => {
                         return ListGroupsResponse::default()

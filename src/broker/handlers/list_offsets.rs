@@ -41,7 +41,8 @@ impl Handle<ListOffsetsRequest> for Node {
         context: &Context,
         request: ListOffsetsRequest,
     ) -> HandlerResponse<ListOffsetsResponse, FileSlice> {
-        // Replicas and debugging consumers (replica id -2) see the log to its end; the latter also on followers.
+        // Replicas and debugging consumers (replica id -2) see up to the log end offset. Debugging consumers may also
+        // query followers.
         let visible_end = match (request.replica_id.0, request.isolation_level) {
             (-1, 1) => VisibleEnd::LastStableOffset,
             (-1, _) => VisibleEnd::HighWatermark,

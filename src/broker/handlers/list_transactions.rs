@@ -51,7 +51,7 @@ impl Handle<ListTransactionsRequest> for Node {
             for pending in pending {
                 match coordinator_result(pending).await {
                     Ok(Response::List(state)) => states.push(state),
-                    // The partition has another coordinator now, which lists its transactions.
+                    // Skip a partition that has moved: its new coordinator lists its transactions.
                     Err(ErrorCode::NotCoordinator) => {}
                     Ok(_) => return error(ErrorCode::UnknownServerError),
                     Err(other) => return error(other),

@@ -17,7 +17,7 @@ use crate::auto_topic_creation::auto_create;
 use crate::node::{FileSlice, Node};
 use crate::text::{ids, text, text_or_null, topic_name};
 
-/// Returns the operations on the cluster that a client may do; none if it may not describe the cluster.
+/// Returns the client's authorized cluster operations as a bit field; 0 if it may not describe the cluster.
 pub fn cluster_operations(rights: &Authorization) -> i32 {
     if rights.cluster(AclOperation::Describe) { rights.operations(ResourceType::Cluster, CLUSTER) } else { 0 }
 }
@@ -147,7 +147,7 @@ pub fn is_reachable(image: &Image, broker: NodeId, context: &Context) -> bool {
         .is_some_and(|broker| !broker.fenced && broker.end_points.iter().any(|endpoint| endpoint.name == listener))
 }
 
-/// Returns true if the replica's broker is not fenced, and the log directory of the replica is online (KIP-858).
+/// Returns true if the replica's broker is not fenced, and the replica's log directory is not marked as lost (KIP-858).
 pub fn is_online(image: &Image, partition: &Partition, replica: NodeId) -> bool {
     image.brokers.get(&replica).is_some_and(|broker| {
         let directory = partition.directory(replica);
@@ -207,7 +207,7 @@ impl Node {
     ) -> MetadataResponse {
         let error = ErrorCode::InvalidRequest;
         let topics = requested.iter().map(|topic| {
-            // The name may be null only in versions that have topic ids.
+            // Replace a null name with an empty one: versions without topic ids cannot encode null.
             let name = topic.name.as_ref().map_or_else(|| TopicName::from(""), |name| name.to_string().into());
             unknown_topic(Some(&name), topic.topic_id.into(), error)
         });

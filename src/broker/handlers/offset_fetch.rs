@@ -56,7 +56,7 @@ impl Handle<OffsetFetch> for Node {
     }
 }
 
-/// Converts a request for a single group.
+/// Converts a single-group request of the older versions into an entry of the batched format.
 fn single_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     let topics = request.topics.map(|topics| {
         let topics = topics.into_iter().map(|topic| {

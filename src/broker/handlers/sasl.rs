@@ -1,5 +1,5 @@
-//! SaslHandshake 0 to 1 and SaslAuthenticate 0 to 2 of clients that need no authentication, or are authenticated already.
-//! [`requests::authentication`] handles the others.
+//! SaslHandshake 0 to 1 and SaslAuthenticate 0 to 2 of clients that need no authentication, or are authenticated
+//! already. [`requests::authentication`] handles these requests during authentication.
 
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

@@ -77,7 +77,7 @@ impl Node {
             let partitions = topic.partition_indexes.iter().enumerate().map(|(partition_at, index)| {
                 let at = (nth, topic_at, partition_at);
                 let error = match (self.replica_by_name(topic.name.as_str(), *index), &batch) {
-                    // The coordinator tries again after each of these errors.
+                    // Report every lookup failure as UNKNOWN_TOPIC_OR_PARTITION, which the coordinator retries.
                     (Err(_), _) => ErrorCode::UnknownTopicOrPartition,
                     (Ok(_), _) if topic.name.as_str() == Groups::TOPIC => {
                         let reply = self.send_to_group_partition(*index, end_transaction(marker));

@@ -8,7 +8,7 @@ use super::*;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// A controller that grants what a heartbeat requests, unless it has an error.
+/// A controller that grants what a heartbeat requests, or responds with `error` if set.
 #[derive(Default)]
 struct FakeController {
     error: Option<ErrorCode>,

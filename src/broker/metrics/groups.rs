@@ -17,17 +17,17 @@ use crate::text::topic_name;
 
 /// Timeout for fetching end offsets from another broker. On timeout, the lag of its partitions is not reported.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The timestamp that stands for the end of a partition.
+/// The ListOffsets timestamp that requests the latest offset.
 const LATEST: i64 = -1;
 /// Size limit for the group metrics in one scrape. Clients choose the number and the names of groups, and a single
 /// committed offset adds lines for all partitions of its topic.
 const MAX_BYTES: usize = 64 << 20;
-/// The longest line without the names of its group and topic, in bytes.
+/// Maximum length of a metrics line in bytes, excluding the group and topic names.
 const LINE_BYTES: usize = 110;
 
-/// The groups of this broker's coordinators, at one moment.
+/// A snapshot of the groups that this broker coordinates.
 pub struct Groups {
-    /// Sorted by name.
+    /// The groups included in the scrape, sorted by name.
     reported: Vec<Group>,
     /// The number of groups omitted to stay within [`MAX_BYTES`].
     omitted: usize,
@@ -112,7 +112,7 @@ impl Group {
     /// Returns an upper bound for the size of the group's metrics: a line for its members, and two for each partition
     /// and topic.
     fn max_bytes(&self) -> usize {
-        // Escaping may double the name.
+        // Escaping may double the length of the name.
         let line = LINE_BYTES + 2 * self.name.len();
         line + self.topics.iter().map(|topic| 2 * (topic.partitions + 1) * (line + topic.name.len())).sum::<usize>()
     }

@@ -18,7 +18,7 @@ pub struct UncleanElections {
 }
 
 impl UncleanElections {
-    /// Starts to compare each image with the one before.
+    /// Starts a task that detects unclean elections by comparing consecutive metadata images.
     pub fn count(images: watch::Receiver<AppliedImage>, status: watch::Receiver<Status>) -> Self {
         let count = Arc::new(Counter::default());
         let counted = count.clone();
@@ -57,7 +57,7 @@ fn unclean_elections(before: &Image, image: &Image) -> u64 {
     elected.count() as u64
 }
 
-/// Writes the metrics of the quorum, as a node sees it. `quorum` is its voter, if it has one.
+/// Writes the metrics of the quorum, as a node sees it. `quorum` is `None` on an observer.
 pub fn write_quorum(
     page: &mut Page,
     (node, quorum): (NodeId, Option<&Quorum>),
@@ -91,7 +91,7 @@ pub fn write_quorum(
     }
 }
 
-/// Writes the traffic with controllers for votes and the metadata log.
+/// Writes the request and byte counters of the Raft traffic with controllers.
 pub fn write_raft_channel(page: &mut Page, channel: &ChannelMetrics) {
     page.value(&metrics::RAFT_REQUESTS, channel.requests.get() as f64);
     page.value(&metrics::RAFT_RESPONSES, channel.responses.get() as f64);

@@ -24,12 +24,12 @@ const TRAFFIC: [&Metric; 7] = [
 /// A partition that this broker leads.
 struct LedPartition {
     partition: Arc<Partition>,
-    /// Its number, as a label.
+    /// The partition index, formatted as a label value.
     index: String,
     leader: NodeId,
     replicas: i64,
     in_sync: i64,
-    /// `min.insync.replicas`, at most the number of replicas.
+    /// `min.insync.replicas`, capped at the number of replicas.
     min_in_sync: i64,
     is_led_by_preferred: bool,
     is_reassigned: bool,

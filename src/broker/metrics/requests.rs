@@ -6,7 +6,7 @@ use telemetry::{Page, metrics};
 
 use crate::node::Node;
 
-/// The slot of fetches by followers, after those of all API keys.
+/// The index of follower fetches in the request metrics. Other requests are indexed by their API key.
 pub const FETCH_FOLLOWER: usize = telemetry::RequestMetrics::SLOTS - 1;
 
 /// The values of `BrokerState`. Metrics are served only once the broker is running.

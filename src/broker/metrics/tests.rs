@@ -32,7 +32,7 @@ async fn create_orders(client: &mut TestClient, partitions: i32) {
 /// Commits an offset of the topic `orders`.
 async fn commit(client: &mut TestClient, group: &str, index: i32, offset: i64) {
     let group = StrBytes::from_string(group.to_owned());
-    // Creates the topic of the offsets.
+    // FindCoordinator creates the offsets topic.
     let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![group.clone()]);
     while client.send(4, 4, &find).await.coordinators[0].error_code != 0 {}
     let partition = OffsetCommitRequestPartition::default().with_partition_index(index).with_committed_offset(offset);

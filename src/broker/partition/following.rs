@@ -15,7 +15,7 @@ pub struct FetchedRecords<'a> {
     pub log_start: Offset,
 }
 
-/// The error of a change to a follower's log; the log did not change.
+/// The reason why an append or a truncation failed on a follower.
 #[derive(Debug, thiserror::Error)]
 pub enum FollowerError {
     /// This broker leads the partition, or follows in another leader epoch.
@@ -30,7 +30,7 @@ pub enum FollowerError {
 }
 
 impl Partition {
-    /// Appends records from the leader of `epoch`, and takes over its high watermark and log start offset.
+    /// Appends records from the leader of `epoch`, and adopts its high watermark and log start offset.
     ///
     /// # Errors
     /// The leader epoch has changed, the records are damaged or leave a gap, or the disk failed.

@@ -47,7 +47,7 @@ impl FutureReplica {
     }
 }
 
-/// The error of a replacement; the current log is still in place.
+/// The reason why the future log could not be promoted; the current log is still in place.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplaceLogError {
     /// The remaining records could not be copied.

@@ -52,7 +52,7 @@ impl Partition {
         }
     }
 
-    /// Sets whether the topic's configuration throttles this replica as a leader, and as a follower.
+    /// Sets whether this replica is throttled as a leader and as a follower, according to the topic's configuration.
     pub fn set_throttled(&self, (leader, follower): (bool, bool)) {
         self.leader_throttled.store(leader, Ordering::Relaxed);
         self.follower_throttled.store(follower, Ordering::Relaxed);

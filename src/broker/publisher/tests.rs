@@ -1,4 +1,4 @@
-//! Metadata is applied after failures, and the controller's decisions do not wait for its broker.
+//! The publisher retries after failures, and a slow publisher does not delay the controller on the same node.
 
 mod histories;
 

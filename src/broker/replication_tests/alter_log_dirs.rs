@@ -30,7 +30,7 @@ fn log_dir_of(of: &Running, index: i32) -> PathBuf {
     node(of).logs.dir_of(&at(index)).unwrap().path().to_owned()
 }
 
-/// Returns a broker's other log directory than that of the partition.
+/// Returns the broker's log directory that does not hold the partition.
 fn other_log_dir(of: &Running, index: i32) -> PathBuf {
     let here = log_dir_of(of, index);
     node(of).logs.dirs().map(|dir| dir.path().to_owned()).find(|dir| *dir != here).unwrap()
@@ -147,7 +147,7 @@ async fn a_lost_assignment_is_sent_again_even_while_records_are_appended() {
     assert_eq!(alter(&pair.follower, TOPIC, 0, &other_log_dir(&pair.follower, 0)).await, ErrorCode::None);
     let future = copy.future().unwrap();
     until("the assignment is sent to the controller", || future.directory().is_some()).await;
-    // Rejected assignments are sent again together with later ones. So the first request is discarded here instead.
+    // Simulate a lost assignment by removing it from the queue: a rejected one would be retried anyway.
     let has_retried = AtomicBool::new(false);
     let appends = async {
         while !has_retried.load(Ordering::Relaxed) {
@@ -196,7 +196,7 @@ async fn a_throttled_move_is_slow_and_can_be_cancelled() {
     until("all replicas have deleted the records", || partition.low_watermark() == Ok(Offset(2))).await;
     assert_eq!(describe_log_dirs(&pair.leader).await, [(false, 0)]);
     assert_eq!(log_dir_of(&pair.leader, 0), here);
-    // Moves it again, and stops the node meanwhile.
+    // Start the move again, and stop the node while it is in progress.
     assert_eq!(alter(&pair.leader, TOPIC, 0, &there).await, ErrorCode::None);
     let future = partition.future().unwrap();
     until("some records are copied again", || future.log.end_offset() > Offset(0)).await;
@@ -215,7 +215,7 @@ async fn moves_that_are_impossible_fail_with_kafkas_errors() {
     assert_eq!(alter(leader, "absent", 0, &there).await, ErrorCode::UnknownTopicOrPartition);
     assert_eq!(alter(leader, TOPIC, 7, &there).await, ErrorCode::UnknownTopicOrPartition);
     assert_eq!(alter(leader, "", -1, &there).await, ErrorCode::UnknownTopicOrPartition);
-    // The disk of the future replica fails: the replica stays, and moves are rejected while a directory is offline.
+    // The disk of the future replica fails: the replica stays, and moves to the offline directory are rejected.
     pair.set("replica.alter.log.dirs.io.max.bytes.per.second", "0").await;
     assert_eq!(pair.produce(1, 10_000).await, (ErrorCode::None, 0));
     assert_eq!(alter(leader, TOPIC, 0, &there).await, ErrorCode::None);

@@ -1,4 +1,4 @@
-//! Consumers are sent to the follower in their rack, and fetch from it (KIP-392).
+//! Consumers are redirected to the follower in their rack, and fetch from it (KIP-392).
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -126,7 +126,7 @@ async fn a_follower_serves_records_up_to_its_high_watermark() {
     let old = Fetch { version: 10, ..FETCH };
     assert_eq!(error(&pair.fetch(&pair.follower, old).await), ErrorCode::NotLeaderOrFollower);
 
-    // Records that are not known to be committed are invisible, and a fetch at their offset is no error.
+    // Records that are not known to be committed are invisible, and a fetch at their offset is not an error.
     node(&pair.follower).fetchers.stop().await;
     let mut batch = BatchBuilder::new(BatchSettings::default());
     batch.append(None, Some(b"uncommitted"), &[], Timestamp(1));

@@ -26,7 +26,7 @@ impl Pair {
     }
 }
 
-/// Throttles partition 0 on one side, and has both partitions copied from their start.
+/// Throttles partition 0 on the leader or the follower, and replicates both partitions from the beginning.
 async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate: &str) {
     let extra = [("replica.fetch.max.bytes", "20000")];
     let pair = Pair::with(&[replicas], [&[], &extra]).await;

@@ -1,4 +1,4 @@
-//! SASL over a socket: logins that are accepted and rejected, and users that are created on the way.
+//! SASL over a socket: logins that are accepted and rejected, and users that are created at runtime.
 
 use std::io;
 use std::net::SocketAddr;
@@ -51,7 +51,7 @@ async fn brokers(connection: &mut Connection) -> io::Result<usize> {
     Ok(connection.call(&MetadataRequest::default(), deadline).await?.brokers.len())
 }
 
-/// Sends a frame with a request, and returns the body of the response.
+/// Sends a frame with a request, and returns the response frame without its length prefix.
 async fn exchange(requests: &client::RequestSender, responses: &mut client::ResponseReceiver, frame: &[u8]) -> Bytes {
     requests.send(frame).await.unwrap();
     responses.next().await.unwrap()

@@ -117,7 +117,7 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     assert!(started.elapsed_ms() < 400, "{}", started.elapsed_ms());
     limited.send(3, &ApiVersionsRequest::default().with_client_software_name(text("a"))).await;
     assert!(started.elapsed_ms() >= 450, "{}", started.elapsed_ms());
-    // No response, but throttled all the same.
+    // An acks=0 request gets no response, but is still throttled.
     limited.request(9, &produce(0, 15)).await;
     let started = monotonic();
     limited.send(3, &ApiVersionsRequest::default().with_client_software_name(text("a"))).await;

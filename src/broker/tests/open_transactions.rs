@@ -1,4 +1,4 @@
-//! Transactions on the partitions' and the groups' side, with markers written as an administrator does (KIP-664): the
+//! Transactions as partitions and group coordinators see them, with markers written by an admin client (KIP-664): the
 //! last stable offset, aborted ranges, fenced producers and coordinators, and pending offsets.
 
 #[path = "../test_client.rs"]
@@ -31,7 +31,7 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 const PRODUCER: i64 = 1000;
 const GROUP: &str = "g";
 
-/// Starts a node that does not verify transactions of clients of transaction version 1, if `verifies` is false.
+/// Starts a node with `transaction.partition.verification.enable` set to `verifies`.
 async fn node(dir: &tempfile::TempDir, verifies: bool) -> Running {
     let mut settings = preset::single_node();
     settings.insert("listeners".into(), "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0".into());
@@ -49,7 +49,7 @@ fn topic() -> TopicName {
     TopicName(text("a-topic"))
 }
 
-/// A connection, with the requests of this test.
+/// A connection with helpers for the requests of these tests.
 struct Client(TestClient);
 
 impl Client {
@@ -110,8 +110,8 @@ impl Client {
         ErrorCode::from_code(response.markers[0].topics[0].partitions[0].error_code).unwrap()
     }
 
-    /// Fetches committed records from `from` on: the last stable offset, whether there are records, and the first
-    /// offsets of aborted transactions.
+    /// Fetches committed records starting at offset `from`. Returns the last stable offset, whether there are records,
+    /// and the first offsets of aborted transactions.
     fn fetch(&mut self, from: i64) -> (i64, bool, Vec<i64>) {
         let partition = FetchPartition::default().with_partition_max_bytes(10_000).with_fetch_offset(from);
         let topic = FetchTopic::default().with_topic(topic()).with_partitions(vec![partition]);
@@ -166,7 +166,7 @@ impl Client {
     }
 }
 
-/// Runs a client of a new node on a thread that serves no node.
+/// Starts a node, and runs `test` against it on a blocking thread.
 async fn run(verifies: bool, test: impl FnOnce(&mut Client) + Send + 'static) {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir, verifies).await;

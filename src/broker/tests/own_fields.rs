@@ -1,4 +1,4 @@
-//! Tagged fields of Ottla's own over a socket: the producers of a topic, and the history of groups of both protocols.
+//! Ottla's own tagged fields over a socket: the producers of a topic, and the history of groups of both protocols.
 
 use broker::Running;
 use client::{ChannelBuilder, RequestSender, ResponseReceiver};

@@ -1,4 +1,4 @@
-//! A cluster whose listeners all are SASL_SSL: the nodes log in to each other, and so does a client.
+//! A cluster whose listeners all use SASL_SSL: the nodes log in to each other, and so does a client.
 
 #[path = "../test_port.rs"]
 mod test_port;
@@ -24,7 +24,8 @@ use tls::ClientTls;
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata");
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
-/// Returns the configuration of a node. Controllers know no SCRAM credentials before they have read the metadata.
+/// Returns the configuration of a node. Controllers use PLAIN, because they have no SCRAM credentials before they have
+/// read the metadata.
 fn config(id: usize, ports: &[u16], dir: &tempfile::TempDir) -> NodeConfig {
     let voters: Vec<String> =
         ports.iter().enumerate().map(|(at, port)| format!("{}@127.0.0.1:{port}", at + 1)).collect();
@@ -120,7 +121,7 @@ async fn nodes_log_in_to_each_other() {
     assert_eq!(create(&mut cluster.log_in(0, "node").await, "t").await, 0);
     for at in 0..3 {
         let (mut client, deadline) = (cluster.log_in(at, "node").await, deadline());
-        // The followers fetch from their leaders, or they would leave the ISR.
+        // Wait until this broker reports a full ISR for every partition.
         let topic = MetadataRequestTopic::default().with_name(Some(TopicName("t".into())));
         let request = MetadataRequest::default().with_topics(Some(vec![topic]));
         loop {

@@ -32,7 +32,7 @@ async fn node(dir: &tempfile::TempDir) -> Running {
     Running::start(NodeConfig::from_settings(settings).unwrap()).await.unwrap()
 }
 
-/// Runs a client on a thread that serves no node.
+/// Runs a client on a blocking thread.
 async fn with_client<T: Send + 'static>(node: &Running, run: impl FnOnce(&mut Client) -> T + Send + 'static) -> T {
     let address = node.addresses()[0];
     host::task::blocking(move || run(&mut Client::connect(address))).await.unwrap()
@@ -69,7 +69,7 @@ impl Client {
         assert_eq!(created.topics[0].error_code, 0, "{created:?}");
     }
 
-    /// Initializes the producer, when its coordinator has loaded and its last transaction is complete.
+    /// Initializes the producer, retrying until its coordinator has loaded and its last transaction is complete.
     fn init(&mut self, version: i16) -> Producer {
         let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![text(ID)]);
         assert_eq!(self.send(4, &find).coordinators[0].error_code, 0);
@@ -121,7 +121,7 @@ impl Client {
         response.responses[0].partition_responses.iter().map(|partition| partition.error_code).collect()
     }
 
-    /// Ends the transaction. Returns the producer for the next one, which only version 5 has.
+    /// Ends the transaction. Returns the producer id and epoch for the next one; both are -1 before version 5.
     fn end(&mut self, version: i16, producer: Producer, commit: bool) -> Result<Producer, i16> {
         let request = EndTxnRequest::default()
             .with_transactional_id(text(ID).into())
@@ -171,7 +171,8 @@ impl Client {
     }
 }
 
-/// Returns true while a coordinator loads, or writes the markers of the last transaction.
+/// Returns true for the errors that a coordinator returns while it loads, or writes the markers of the last
+/// transaction.
 fn is_retriable(error: i16) -> bool {
     [ErrorCode::CoordinatorLoadInProgress, ErrorCode::ConcurrentTransactions, ErrorCode::NotCoordinator]
         .iter()

@@ -32,9 +32,9 @@ pub struct MarkerSender {
 
 /// The markers for one broker.
 struct Channel {
-    /// Markers that wait for the next request. Their number is limited by that of the open transactions.
+    /// Markers that wait for the next request. Bounded by the number of transactions being completed.
     queue: Mutex<VecDeque<QueuedMarker>>,
-    /// Locked while a request is in flight.
+    /// The connections to the broker. Locked while a request is in flight.
     pool: tokio::sync::Mutex<Pool>,
 }
 
@@ -109,7 +109,7 @@ impl Channel {
         }
     }
 
-    /// Takes markers off the queue, up to the limit for one request.
+    /// Dequeues the markers for one request. Returns them, and the channels for their results.
     fn next_request(&self) -> (Vec<WritableTxnMarker>, Vec<(ProducerId, oneshot::Sender<Results>)>) {
         let (mut markers, mut senders, mut partitions) = (Vec::new(), Vec::new(), 0);
         let mut queue = self.queue.lock();
@@ -154,8 +154,8 @@ async fn call(
     }
 }
 
-/// Groups partitions by leader and topic. Returns a result for those that no longer exist; partitions without a leader
-/// get neither a destination nor a result.
+/// Groups partitions by leader and topic. Also returns a successful result for each deleted partition; partitions
+/// without a leader get neither a destination nor a result.
 fn destinations(
     image: &Image,
     partitions: impl IntoIterator<Item = TopicPartition>,

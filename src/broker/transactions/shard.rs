@@ -22,7 +22,7 @@ pub enum Command {
     AllocateProducerId,
 }
 
-/// The services for commands.
+/// The parts of the broker that are needed to run a [`Command`].
 pub struct Services {
     pub markers: MarkerSender,
     pub node: Weak<Node>,

@@ -26,7 +26,7 @@ use crate::text::{text, topic_name};
 type Verified = Result<BTreeMap<TopicPartition, ErrorCode>, ErrorCode>;
 type Unverified = UnverifiedTransaction<oneshot::Sender<Verified>>;
 
-/// The transactions that wait for their coordinators, by the coordinators' broker.
+/// Pending verifications, queued by the broker that hosts their transaction coordinator.
 #[derive(Default)]
 pub struct AddPartitionsToTxnManager {
     coordinators: Mutex<BTreeMap<NodeId, Arc<CoordinatorBroker>>>,
@@ -71,7 +71,7 @@ impl AddPartitionsToTxnManager {
     }
 }
 
-/// Sends one request after the other until no transaction waits.
+/// Sends requests one at a time until the queue is empty.
 async fn send_all(node: Arc<Node>, broker: Arc<CoordinatorBroker>) {
     loop {
         let transactions = broker.queue.lock().next_request();
@@ -94,7 +94,7 @@ async fn send_all(node: Arc<Node>, broker: Arc<CoordinatorBroker>) {
 }
 
 /// Sends a request to the coordinators of a broker. Returns `None` if there is no response, or the broker has been
-/// fenced: producers wait meanwhile, and its coordinators move to other brokers.
+/// fenced: its coordinators move to other brokers, so waiting for the timeout would only delay producers.
 async fn send(
     node: &Node,
     broker: &CoordinatorBroker,

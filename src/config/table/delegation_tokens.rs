@@ -10,7 +10,7 @@ keys! {
     "delegation.token.max.lifetime.ms" Long "604800000" at_least(1), Medium ReadOnly,
         "Age at which a delegation token cannot be renewed any more.";
     "delegation.token.expiry.time.ms" Long "86400000" at_least(1), Medium ReadOnly,
-        "Validity of a delegation token until it must be renewed.";
+        "Time for which a delegation token is valid before it must be renewed.";
     "delegation.token.expiry.check.interval.ms" Long "3600000" at_least(1), Low ReadOnly,
         "Interval between removals of expired delegation tokens.";
 }

@@ -6,7 +6,7 @@ use crate::validator::{Validator, any, at_least, between};
 keys! {
     pub(crate) ROWS;
     "group.coordinator.rebalance.protocols" List "classic,consumer,streams" Validator::List { of: &["consumer", "classic", "share", "streams"], empty: false, null: false }, Medium ReadOnly,
-        "Enabled rebalance protocols. The classic protocol is always enabled.";
+        "Enabled rebalance protocols. The list must include classic.";
     "group.coordinator.threads" Int "4" at_least(1), High ReadOnly,
         "Threads that coordinate groups.";
     "group.coordinator.background.threads" Int "2" at_least(1), High ReadOnly,
@@ -14,11 +14,11 @@ keys! {
     "group.coordinator.append.linger.ms" Int "-1" at_least(-1), Medium ReadOnly,
         "Time for which the coordinator collects writes into one batch; -1 collects while an earlier batch is being committed.";
     "offsets.commit.timeout.ms" Int "5000" at_least(1), High ReadOnly,
-        "Timeout of a write to the offsets topic until all in-sync replicas have it.";
+        "Maximum time to wait for a write to the offsets topic to reach all in-sync replicas.";
     "offsets.load.buffer.size" Int "5242880" at_least(1), High ReadOnly,
         "Bytes that are read at once while a partition of the offsets topic is loaded.";
     "offsets.topic.replication.factor" Short "3" at_least(1), High ReadOnly,
-        "Replicas of the offsets topic. It cannot be created before there are as many brokers.";
+        "Replication factor of the offsets topic. The topic cannot be created until the cluster has this many brokers.";
     "offsets.topic.num.partitions" Int "50" at_least(1), High ReadOnly,
         "Partitions of the offsets topic. Never change it once the topic exists.";
     "offsets.topic.segment.bytes" Int "104857600" at_least(1), High ReadOnly,
@@ -30,9 +30,9 @@ keys! {
     "offset.metadata.max.bytes" Int "4096" any(), High ReadOnly,
         "Maximum size of the metadata of a committed offset.";
     "offsets.retention.minutes" Int "10080" at_least(1), High ReadOnly,
-        "Retention of committed offsets after the group has become empty, or has no longer subscribed to the topic.";
+        "Retention of committed offsets after the group has become empty, or has unsubscribed from the topic.";
     "offsets.retention.check.interval.ms" Long "600000" at_least(1), High ReadOnly,
-        "Interval between searches for expired offsets.";
+        "Interval between checks for expired offsets.";
     "group.min.session.timeout.ms" Int "6000" any(), Medium ReadOnly,
         "Minimum session timeout that members of classic groups can request.";
     "group.max.session.timeout.ms" Int "1800000" any(), Medium ReadOnly,
@@ -82,7 +82,7 @@ keys! {
     "group.share.max.size" Int "200" between(1.0, 1000.0), Medium ReadOnly,
         "Maximum number of members of a share group.";
     "group.share.assignors" List "simple" Validator::List { of: &[], empty: false, null: false }, Medium ReadOnly,
-        "The one assignor of share groups, by name or Java class.";
+        "Assignor of share groups, by name or Java class. The list must contain exactly one.";
     "group.share.assignment.interval.ms" Int "1000" at_least(0), Medium ClusterWide,
         "Minimum time between two assignments of a share group.";
     "group.share.min.assignment.interval.ms" Int "0" at_least(0), Medium ReadOnly,

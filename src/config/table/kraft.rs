@@ -8,7 +8,7 @@ keys! {
     "process.roles" List required Validator::List { of: &["broker", "controller"], empty: false, null: false }, High ReadOnly,
         "Roles of this node: broker, controller, or both.";
     "node.id" Int required at_least(0), High ReadOnly,
-        "The id of this node. No other broker or controller may have the same.";
+        "The id of this node. It must be unique among all brokers and controllers.";
     "initial.broker.registration.timeout.ms" Int "60000" any(), Medium ReadOnly,
         "Timeout of the registration with the controllers when the broker starts.";
     "broker.heartbeat.interval.ms" Int "2000" any(), Medium ReadOnly,

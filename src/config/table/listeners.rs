@@ -22,19 +22,19 @@ keys! {
     "max.connections.per.ip" Int "2147483647" at_least(0), Medium ClusterWide,
         "Maximum number of connections from one address. 0 permits only the addresses in max.connections.per.ip.overrides.";
     "max.connections.per.ip.overrides" String "" any(), Medium ClusterWide,
-        "Limits for single addresses, as host:limit, comma separated.";
+        "Connection limits for individual addresses, as host:limit, comma separated.";
     "max.connections" Int "2147483647" at_least(0), Medium ClusterWide,
-        "Maximum number of connections of all listeners. One listener is limited with the prefix listener.name.NAME.";
+        "Maximum number of connections of all listeners. To limit a single listener, use the prefix listener.name.NAME.";
     "max.connection.creation.rate" Int "2147483647" at_least(0), Medium ClusterWide,
-        "Maximum number of connections that are accepted per second. One listener is limited with the prefix listener.name.NAME.";
+        "Maximum number of connections that are accepted per second. To limit a single listener, use the prefix listener.name.NAME.";
     "connections.max.idle.ms" Long "600000" any(), Medium ReadOnly,
         "Idle time after which a connection is closed.";
     "connection.failed.authentication.delay.ms" Int "100" at_least(0), Low ReadOnly,
-        "Delay of the response to a failed authentication, against the guessing of passwords. Less than connections.max.idle.ms.";
+        "Delay of the response to a failed authentication, to slow down password guessing. Must be less than connections.max.idle.ms.";
     "queued.max.requests" Int "500" at_least(1), High ReadOnly,
         "Maximum number of queued requests. No more are read from connections until some are handled.";
     "queued.max.request.bytes" Long "-1" any(), Medium ReadOnly,
-        "Maximum size of queued requests in bytes; -1 is unlimited. Not less than socket.request.max.bytes.";
+        "Maximum size of queued requests in bytes; -1 is unlimited. Must be at least socket.request.max.bytes.";
     "num.network.threads" Int "3" at_least(1), High ClusterWide,
-        "Threads of each listener that read and write. Kept for compatibility; it may be changed to between half and twice its value at once.";
+        "Threads of each listener that read and write. Kept for compatibility; a dynamic update can at most halve or double the value.";
 }

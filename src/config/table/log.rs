@@ -8,9 +8,9 @@ keys! {
     "num.partitions" Int "1" at_least(1), Medium ReadOnly,
         "Default number of partitions of new topics.";
     "log.dir" List "/tmp/kafka-logs" Validator::List { of: &[], empty: false, null: false }, High ReadOnly,
-        "Directories of partitions' logs where log.dirs is not set.";
+        "Log directories, used if log.dirs is not set.";
     "log.dirs" List null Validator::List { of: &[], empty: false, null: true }, High ReadOnly,
-        "Directories of partitions' logs, comma separated, best one for each disk. If it is not set, those of log.dir.";
+        "Log directories, comma separated, ideally one per disk. The default is the value of log.dir.";
     "cordoned.log.dirs" List "" Validator::List { of: &[], empty: true, null: true }, Medium PerBroker,
         "Log directories that get no new partitions, comma separated; * is all of them.";
     "log.segment.bytes" Int "1073741824" at_least(1048576), High ClusterWide,
@@ -30,13 +30,13 @@ keys! {
     "log.retention.hours" Int "168" any(), High ReadOnly,
         "As log.retention.ms, in hours; log.retention.ms and log.retention.minutes win.";
     "log.retention.bytes" Long "-1" any(), High ClusterWide,
-        "Size of a partition above which its oldest segments are deleted, -1 for none. Topics override it with retention.bytes.";
+        "Size of a partition above which its oldest segments are deleted; -1 is unlimited. Topics override it with retention.bytes.";
     "log.retention.check.interval.ms" Long "300000" at_least(1), Medium ReadOnly,
-        "Interval between searches for segments to delete.";
+        "Interval between checks for segments to delete.";
     "log.cleanup.policy" List "delete" Validator::List { of: &["compact", "delete"], empty: true, null: false }, Medium ClusterWide,
         "Treatment of old segments: delete, compact, or both; an empty list retains them. Topics override it with cleanup.policy.";
     "log.index.size.max.bytes" Int "10485760" at_least(4), Medium ClusterWide,
-        "Size at which an offset index is full, and its segment with it. Topics override it with segment.index.bytes.";
+        "Maximum size of an offset index. A segment is rolled when its index is full. Topics override it with segment.index.bytes.";
     "log.index.interval.bytes" Int "4096" at_least(0), Medium ClusterWide,
         "Bytes of log between two entries of the offset index. Topics override it with index.interval.bytes.";
     "log.flush.interval.messages" Long "9223372036854775807" at_least(1), High ClusterWide,
@@ -44,7 +44,7 @@ keys! {
     "log.segment.delete.delay.ms" Long "60000" at_least(0), High ClusterWide,
         "Delay before the files of a deleted segment are removed, because they may still be read. Topics override it with file.delete.delay.ms.";
     "log.flush.scheduler.interval.ms" Long "9223372036854775807" any(), High ReadOnly,
-        "Interval between searches for logs that are due for a flush.";
+        "Interval between checks for logs that are due for a flush.";
     "log.flush.interval.ms" Long null any(), High ClusterWide,
         "Maximum time before a record is flushed to disk. The default is the value of log.flush.scheduler.interval.ms. Topics override it with flush.ms.";
     "log.flush.offset.checkpoint.interval.ms" Int "60000" at_least(0), High ReadOnly,
@@ -54,7 +54,7 @@ keys! {
     "log.preallocate" Boolean "false" any(), Medium ClusterWide,
         "Preallocates the file of a new segment. Topics override it with preallocate.";
     "num.recovery.threads.per.data.dir" Int "2" at_least(1), High ClusterWide,
-        "Threads of each log directory that load logs at the start and flush them at the stop.";
+        "Threads of each log directory that load logs at startup and flush them at shutdown.";
     "auto.create.topics.enable" Boolean "true" any(), High ReadOnly,
         "Creates missing topics when a client requests their metadata and permits the creation.";
     "min.insync.replicas" Int "1" at_least(1), High ClusterWide,
@@ -70,7 +70,7 @@ keys! {
     "alter.config.policy.class.name" Class null any(), Low ReadOnly,
         "Java class of the policy that can reject changes of configurations. Used by controllers.";
     "log.dir.failure.timeout.ms" Long "30000" at_least(1), Low ReadOnly,
-        "Time within which the controller must confirm a failed log directory with led partitions. Otherwise the broker shuts down.";
+        "Time within which the controller must acknowledge the failure of a log directory that holds leader replicas. Otherwise the broker shuts down.";
     "log.initial.task.delay.ms" Long "30000" at_least(0), Low ReadOnly internal,
         "Delay of the first maintenance of logs after the start. For tests.";
 }

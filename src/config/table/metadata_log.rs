@@ -22,7 +22,7 @@ keys! {
     "metadata.max.idle.interval.ms" Int "500" at_least(0), Low ReadOnly,
         "Interval between the no-op records of an idle active controller; 0 disables them.";
     "internal.metadata.log.segment.bytes" Int null any(), Low ReadOnly internal,
-        "Segment size of the metadata log below the usual bound. For tests.";
+        "Segment size of the metadata log that may be below the usual minimum. For tests.";
     "internal.metadata.max.batch.size.in.bytes" Int "8388608" any(), Low ReadOnly internal,
         "Largest batch in the metadata log. For tests.";
     "internal.metadata.delete.delay.millis" Long "60000" any(), Low ReadOnly internal,

@@ -18,29 +18,29 @@ keys! {
     "sasl.oauthbearer.assertion.algorithm" String "RS256" Validator::OneOfAnyCase(&["ES256", "RS256"]), Medium ReadOnly,
         "Algorithm that signs assertions.";
     "sasl.oauthbearer.assertion.claim.aud" String null any(), Medium ReadOnly,
-        "Audience that assertions name.";
+        "Audience (aud) claim of assertions.";
     "sasl.oauthbearer.assertion.claim.exp.seconds" Int "300" between(0.0, 86400.0), Low ReadOnly,
-        "Validity of an assertion.";
+        "Lifetime of an assertion, in seconds.";
     "sasl.oauthbearer.assertion.claim.iss" String null any(), Medium ReadOnly,
-        "Issuer that assertions name.";
+        "Issuer (iss) claim of assertions.";
     "sasl.oauthbearer.assertion.claim.jti.include" Boolean "false" any(), Medium ReadOnly,
         "Adds a unique id (jti) to each assertion.";
     "sasl.oauthbearer.assertion.claim.nbf.seconds" Int "60" between(0.0, 3600.0), Low ReadOnly,
-        "Time before its creation from which an assertion is valid, for clocks that differ.";
+        "Time before its creation from which an assertion is valid, to allow for clock skew.";
     "sasl.oauthbearer.assertion.claim.sub" String null any(), Medium ReadOnly,
-        "Subject that assertions name.";
+        "Subject (sub) claim of assertions.";
     "sasl.oauthbearer.assertion.file" String null any(), Medium ReadOnly,
-        "File with a ready assertion, read again when it changes.";
+        "File with a pre-generated assertion, read again when it changes.";
     "sasl.oauthbearer.assertion.private.key.file" String null any(), Medium ReadOnly,
         "File with the key that signs assertions, as PEM.";
     "sasl.oauthbearer.assertion.private.key.passphrase" Password null any(), Medium ReadOnly,
         "Password of the key that signs assertions.";
     "sasl.oauthbearer.assertion.template.file" String null any(), Medium ReadOnly,
-        "File with headers and claims to start assertions from, as JSON.";
+        "JSON template file with the headers and claims of assertions.";
     "sasl.oauthbearer.scope.claim.name" String "scope" any(), Low ReadOnly,
-        "Claim of a token that has its scope.";
+        "Name of the claim that holds a token's scope.";
     "sasl.oauthbearer.sub.claim.name" String "sub" any(), Low ReadOnly,
-        "Claim of a token that has its subject, which becomes the principal.";
+        "Name of the claim that holds a token's subject, which becomes the principal.";
     "sasl.oauthbearer.token.endpoint.url" String null any(), Medium ReadOnly,
         "URL of the provider's token endpoint, or of a file.";
     "sasl.oauthbearer.jwks.endpoint.url" String null any(), Medium ReadOnly,
@@ -48,13 +48,13 @@ keys! {
     "sasl.oauthbearer.jwks.endpoint.refresh.ms" Long "3600000" any(), Low ReadOnly,
         "Interval at which the keys that verify tokens are fetched again.";
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms" Long "100" any(), Low ReadOnly,
-        "First wait between tries to fetch the keys that check tokens.";
+        "Initial backoff between attempts to fetch the JWKS.";
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" Long "10000" any(), Low ReadOnly,
-        "Longest wait between tries to fetch the keys that check tokens.";
+        "Maximum backoff between attempts to fetch the JWKS.";
     "sasl.oauthbearer.clock.skew.seconds" Int "30" any(), Low ReadOnly,
         "Maximum difference between the provider's clock and the broker's.";
     "sasl.oauthbearer.expected.audience" List "" list(), High ReadOnly,
-        "Audiences of which a token must name one.";
+        "Accepted audiences. A token's aud claim must contain at least one of them.";
     "sasl.oauthbearer.expected.issuer" String null any(), High ReadOnly,
         "Issuer that a token must name.";
 }

@@ -6,15 +6,15 @@ use crate::validator::{Validator, any, at_least};
 keys! {
     pub(crate) ROWS;
     "controller.quorum.voters" List "" Validator::QuorumVoters, High ReadOnly,
-        "The fixed set of controllers as id@host:port, comma separated. Leave it empty where the set is kept in the metadata log itself.";
+        "The fixed set of controllers as id@host:port, comma separated. Leave it empty for a dynamic quorum.";
     "controller.quorum.bootstrap.servers" List "" Validator::BootstrapServers, High ReadOnly,
         "Addresses of controllers through which a node finds the quorum, as host:port, comma separated. Required if controller.quorum.voters is empty.";
     "controller.quorum.election.timeout.ms" Int "1000" at_least(0), High ReadOnly,
         "Timeout of an election, after which a candidate starts another one.";
     "controller.quorum.fetch.timeout.ms" Int "2000" at_least(0), High ReadOnly,
-        "Time without a successful fetch from the leader after which a voter becomes a candidate. A leader resigns after this time without fetches of a majority.";
+        "Time without a successful fetch from the leader after which a voter becomes a candidate. A leader resigns after this time without fetches from a majority.";
     "controller.quorum.election.backoff.max.ms" Int "1000" at_least(0), High ReadOnly,
-        "Longest random wait after a lost election.";
+        "Maximum random backoff after a lost election.";
     "controller.quorum.append.linger.ms" Int "25" at_least(0), Medium ReadOnly,
         "Time for which the leader collects metadata records into one batch.";
     "controller.quorum.request.timeout.ms" Int "2000" at_least(0), Medium ReadOnly,

@@ -29,9 +29,9 @@ keys! {
     /// Replication throttles, which only AlterConfigs can set, not a file (`QuotaConfig.brokerQuotaConfigs`).
     pub(crate) BROKER_DYNAMIC;
     "leader.replication.throttled.rate" Long "9223372036854775807" at_least(0), Medium ClusterWide,
-        "Upper bound, in bytes a second, of what this broker sends to followers of throttled replicas.";
+        "Maximum rate at which this broker, as a leader, sends data for throttled replicas, in bytes per second.";
     "follower.replication.throttled.rate" Long "9223372036854775807" at_least(0), Medium ClusterWide,
-        "Upper bound, in bytes a second, of what this broker copies into throttled replicas.";
+        "Maximum rate at which this broker, as a follower, fetches data for throttled replicas, in bytes per second.";
     "replica.alter.log.dirs.io.max.bytes.per.second" Long "9223372036854775807" at_least(0), Medium ClusterWide,
-        "Upper bound, in bytes a second, of moves between log directories of this broker.";
+        "Maximum rate at which this broker moves replicas between its log directories, in bytes per second.";
 }

@@ -10,39 +10,39 @@ keys! {
     "remote.log.storage.manager.impl.prefix" String "rsm.config." Validator::NonEmpty, Medium ReadOnly,
         "Settings with this prefix are handed to the plug-in that stores segments remotely.";
     "remote.log.metadata.manager.impl.prefix" String "rlmm.config." Validator::NonEmpty, Medium ReadOnly,
-        "Settings with this prefix are handed to the plug-in that remembers which segments are remote.";
+        "Settings with this prefix are handed to the plug-in that stores the metadata of remote segments.";
     "remote.log.storage.manager.class.name" String null Validator::NonEmpty, Medium ReadOnly,
         "The plug-in that stores segments remotely, as a Java class name.";
     "remote.log.storage.manager.class.path" String null any(), Medium ReadOnly,
         "Class path of the RemoteStorageManager.";
     "remote.log.metadata.manager.class.name" String "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager" Validator::NonEmpty, Medium ReadOnly,
-        "The plug-in that remembers which segments are remote, as a Java class name.";
+        "The plug-in that stores the metadata of remote segments, as a Java class name.";
     "remote.log.metadata.manager.class.path" String null any(), Medium ReadOnly,
         "Class path of the RemoteLogMetadataManager.";
     "remote.log.metadata.manager.listener.name" String null Validator::NonEmpty, Medium ReadOnly,
         "The listener of this broker that the plug-in for remote metadata connects to, if it needs one.";
     "remote.log.metadata.custom.metadata.max.bytes" Int "128" at_least(0), Low ReadOnly,
-        "Most bytes of its own that a storage plug-in may attach to a segment; a segment with more is deleted remotely again.";
+        "Maximum size of the custom metadata that a storage plug-in may attach to a segment. If it is exceeded, the remote copy is deleted.";
     "remote.log.index.file.cache.total.size.bytes" Long "1073741824" at_least(1), Low ClusterWide,
         "Disk space for indexes of remote segments that are kept locally for readers.";
     "remote.log.index.file.cache.ttl.ms" Long "900000" at_least(-1), Low ReadOnly internal,
         "Time after which an unused index of a remote segment is removed from the local cache; -1 is unlimited.";
     "remote.log.manager.thread.pool.size" Int "2" at_least(1), Medium ReadOnly,
-        "Threads that follow what leaders have uploaded. The pools for copier, expiration and follower have their own keys now.";
+        "Deprecated: use remote.log.manager.follower.thread.pool.size.";
     "remote.log.manager.copier.thread.pool.size" Int "10" at_least(1), Medium ClusterWide,
         "Threads that copy segments to the remote store.";
     "remote.log.manager.expiration.thread.pool.size" Int "10" at_least(1), Medium ClusterWide,
         "Threads that delete expired segments from the remote store.";
     "remote.log.manager.follower.thread.pool.size" Int "2" at_least(1), Medium ClusterWide,
-        "Threads that learn, for followers, up to which offset the leader has uploaded.";
+        "Threads with which followers track the highest offset that the leader has uploaded.";
     "remote.log.manager.task.interval.ms" Long "30000" at_least(1), Low ReadOnly,
-        "Interval between searches for segments to copy to remote storage, or to delete there.";
+        "Interval between checks for segments to copy to remote storage, or to delete there.";
     "remote.log.manager.task.retry.backoff.ms" Long "500" at_least(1), Low ReadOnly internal,
-        "First wait before a failed remote task is tried again.";
+        "Initial backoff before a failed remote task is retried.";
     "remote.log.manager.task.retry.backoff.max.ms" Long "30000" at_least(1), Low ReadOnly internal,
-        "Longest wait before a failed remote task is tried again.";
+        "Maximum backoff before a failed remote task is retried.";
     "remote.log.manager.task.retry.jitter" Double "0.2" between(0.0, 0.5), Low ReadOnly internal,
-        "Share by which waits between remote tries are varied at random.";
+        "Random jitter of the retry backoff of remote tasks, as a fraction.";
     "remote.log.reader.threads" Int "10" at_least(1), Medium ClusterWide,
         "Threads that read remote segments for consumers.";
     "remote.log.reader.max.pending.tasks" Int "100" at_least(1), Medium ReadOnly,

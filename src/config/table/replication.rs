@@ -12,13 +12,13 @@ keys! {
     "replica.lag.time.max.ms" Long "30000" any(), High ReadOnly,
         "Time after which a follower that has not caught up with the leader is removed from the ISR.";
     "replica.socket.timeout.ms" Int "30000" any(), High ReadOnly,
-        "Timeout of a follower's requests to the leader. Not less than replica.fetch.wait.max.ms.";
+        "Timeout of a follower's requests to the leader. Must be at least replica.fetch.wait.max.ms.";
     "replica.socket.receive.buffer.bytes" Int "65536" any(), High ReadOnly,
         "Receive buffer of connections to leaders.";
     "replica.fetch.max.bytes" Int "1048576" at_least(0), Medium ReadOnly,
         "Maximum bytes of each partition in a follower's fetch. The first batch is returned even if it is larger.";
     "replica.fetch.wait.max.ms" Int "500" any(), High ReadOnly,
-        "Maximum wait of a follower's fetch for new records. Less than replica.lag.time.max.ms.";
+        "Maximum wait of a follower's fetch for new records. Must not exceed replica.lag.time.max.ms.";
     "replica.fetch.backoff.ms" Int "1000" at_least(0), Medium ReadOnly,
         "Delay before a follower fetches a partition again after an error.";
     "replica.fetch.min.bytes" Int "1" any(), High ReadOnly,
@@ -26,7 +26,7 @@ keys! {
     "replica.fetch.response.max.bytes" Int "10485760" at_least(0), Medium ReadOnly,
         "Maximum bytes of a follower's fetch.";
     "num.replica.fetchers" Int "1" at_least(1), High ClusterWide,
-        "Fetchers that copy from each other broker. More copy in parallel; it may be changed to between half and twice its value at once.";
+        "Fetcher threads per source broker. Kept for compatibility; a dynamic update can at most halve or double the value.";
     "replica.high.watermark.checkpoint.interval.ms" Long "5000" any(), High ReadOnly,
         "Interval at which the high watermarks are written to disk.";
     "fetch.purgatory.purge.interval.requests" Int "1000" any(), Medium ReadOnly,
@@ -38,15 +38,15 @@ keys! {
     "auto.leader.rebalance.enable" Boolean "true" any(), High ReadOnly,
         "Elects preferred leaders automatically.";
     "leader.imbalance.check.interval.seconds" Long "300" at_least(1), High ReadOnly,
-        "Interval between searches for partitions that are not led by their preferred leader.";
+        "Interval between checks for partitions that are not led by their preferred leader.";
     "unclean.leader.election.interval.ms" Long "300000" at_least(1), Medium ReadOnly internal,
-        "Interval between searches for partitions without a leader that may elect an unclean one.";
+        "Interval between checks for leaderless partitions that allow an unclean leader election.";
     "unclean.leader.election.enable" Boolean "false" any(), High ClusterWide,
         "Permits the election of a replica that is not in sync if no other is available. Acknowledged records may be lost.";
     "security.inter.broker.protocol" String "PLAINTEXT" Validator::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Medium ReadOnly,
-        "Protocol between brokers where inter.broker.listener.name is not set; only one of the two may be.";
+        "Security protocol between brokers. Cannot be set together with inter.broker.listener.name.";
     "inter.broker.listener.name" String null any(), Medium ReadOnly,
-        "Listener that brokers use between themselves. If it is not set, the one named like security.inter.broker.protocol.";
+        "Listener that brokers use between themselves. If it is not set, the value of security.inter.broker.protocol is used as the name.";
     "replica.selector.class" String null any(), Medium ReadOnly,
         "Java class that selects the replica from which a consumer fetches. The default is the leader.";
     "follower.fetch.last.tiered.offset.enable" Boolean "false" any(), Medium ClusterWide,

@@ -6,7 +6,7 @@ use crate::validator::{any, list};
 keys! {
     pub(crate) ROWS;
     "sasl.mechanism.inter.broker.protocol" String "GSSAPI" any(), Medium PerBroker,
-        "SASL mechanism between brokers. It must be one of sasl.enabled.mechanisms where brokers use SASL.";
+        "SASL mechanism between brokers. It must be one of sasl.enabled.mechanisms if brokers use SASL.";
     "sasl.enabled.mechanisms" List "GSSAPI" list(), Medium PerBroker,
         "SASL mechanisms that clients may use.";
     "sasl.server.callback.handler.class" Class null any(), Medium ReadOnly,
@@ -28,13 +28,13 @@ keys! {
     "sasl.kerberos.ticket.renew.window.factor" Double "0.8" any(), Medium PerBroker,
         "Fraction of a Kerberos ticket's lifetime after which it is renewed.";
     "sasl.kerberos.ticket.renew.jitter" Double "0.05" any(), Medium PerBroker,
-        "Random fraction that is added to the time of the renewal.";
+        "Random jitter added to a ticket's renewal time, as a fraction.";
     "sasl.kerberos.min.time.before.relogin" Long "60000" any(), Medium PerBroker,
         "Minimum time between two renewals of a ticket.";
     "sasl.login.refresh.window.factor" Double "0.8" any(), Medium PerBroker,
         "Fraction of a credential's lifetime after which it is refreshed.";
     "sasl.login.refresh.window.jitter" Double "0.05" any(), Medium PerBroker,
-        "Random fraction that is added to the time of the refreshing.";
+        "Random jitter added to a credential's refresh time, as a fraction.";
     "sasl.login.refresh.min.period.seconds" Short "60" any(), Medium PerBroker,
         "Minimum time between two refreshes of a credential.";
     "sasl.login.refresh.buffer.seconds" Short "300" any(), Medium PerBroker,

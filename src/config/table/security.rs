@@ -18,9 +18,9 @@ keys! {
     "ssl.principal.mapping.rules" String "DEFAULT" any(), Low ReadOnly,
         "Rules that map the distinguished name of a client certificate to a principal. The first matching one applies; DEFAULT is the whole name.";
     "ssl.allow.dn.changes" Boolean "false" any(), Low ReadOnly,
-        "Permits a key store that is replaced at runtime to have another distinguished name.";
+        "Permits a key store that is replaced at runtime to have a different distinguished name.";
     "ssl.allow.san.changes" Boolean "false" any(), Low ReadOnly,
-        "Permits a key store that is replaced at runtime to have other subject alternative names.";
+        "Permits a key store that is replaced at runtime to have different subject alternative names.";
     "ssl.protocol" String "TLSv1.3" any(), Medium PerBroker,
         "Newest TLS version to use.";
     "ssl.provider" String null any(), Medium PerBroker,

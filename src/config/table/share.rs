@@ -20,13 +20,13 @@ keys! {
     "group.share.partition.max.record.locks" Int "2000" between(100.0, 10000.0), Medium ReadOnly,
         "Maximum number of locked records of a partition in a share group.";
     "group.share.max.partition.max.record.locks" Int "4000" between(2000.0, 10000.0), Medium ReadOnly,
-        "Maximum number of records in delivery that can be set for a share group.";
+        "Maximum record lock limit per partition that can be set for a share group.";
     "group.share.min.partition.max.record.locks" Int "100" between(100.0, 2000.0), Medium ReadOnly,
-        "Minimum number of records in delivery that can be set for a share group.";
+        "Minimum record lock limit per partition that can be set for a share group.";
     "share.fetch.purgatory.purge.interval.requests" Int "1000" any(), Medium ReadOnly,
         "Number of completed share fetches after which the purgatory is purged. Kept for compatibility.";
     "group.share.max.share.sessions" Int "2000" at_least(1), Medium ReadOnly,
-        "Maximum number of share sessions of this broker. Not less than group.share.max.size.";
+        "Maximum number of share sessions of this broker. Must be at least group.share.max.size.";
     "group.share.persister.class.name" String "org.apache.kafka.server.share.persister.DefaultStatePersister" any(), Medium ReadOnly internal,
         "Java class that persists the state of share groups. For tests.";
 }

@@ -12,11 +12,11 @@ keys! {
     "segment.jitter.ms" Long "0" at_least(0), Medium Resource,
         "Maximum random reduction of segment.ms, so that segments are not rolled at the same time.";
     "segment.index.bytes" Int "10485760" at_least(4), Medium Resource,
-        "Size at which an offset index is full, and its segment with it.";
+        "Maximum size of an offset index. A segment is rolled when its index is full.";
     "flush.messages" Long "9223372036854775807" at_least(1), Medium Resource,
-        "Number of records after which the partition is flushed to disk. Replication is the better protection.";
+        "Number of records after which the partition is flushed to disk. Prefer replication for durability.";
     "flush.ms" Long "9223372036854775807" at_least(0), Medium Resource,
-        "Maximum time before a record is flushed to disk. Replication protects records better.";
+        "Maximum time before a record is flushed to disk. Prefer replication for durability.";
     "retention.bytes" Long "-1" any(), Medium Resource,
         "Size of a partition above which its oldest segments are deleted; -1 sets no bound.";
     "retention.ms" Long "604800000" at_least(-1), Medium Resource,
@@ -24,7 +24,7 @@ keys! {
     "max.message.bytes" Int "1048588" at_least(0), Medium Resource,
         "Largest record batch that is accepted, in bytes, after compression.";
     "index.interval.bytes" Int "4096" at_least(0), Medium Resource,
-        "Bytes of log between two entries of the offset index. Less finds records faster in larger indexes.";
+        "Bytes of log between two entries of the offset index. Smaller values make lookups faster and the index larger.";
     "delete.retention.ms" Long "86400000" at_least(0), Medium Resource,
         "Retention of tombstones and transaction markers after compaction, so that consumers see them.";
     "min.compaction.lag.ms" Long "0" at_least(0), Medium Resource,
@@ -34,7 +34,7 @@ keys! {
     "file.delete.delay.ms" Long "60000" at_least(0), Medium Resource,
         "Delay before the files of a deleted segment are removed, because they may still be read.";
     "min.cleanable.dirty.ratio" Double "0.5" between(0.0, 1.0), Medium Resource,
-        "Share of the log that must be uncompacted before it is compacted.";
+        "Fraction of the log that must be uncompacted before it is compacted.";
     "cleanup.policy" List "delete" Validator::List { of: &["compact", "delete"], empty: true, null: false }, Medium Resource,
         "Treatment of old segments: delete, compact, or both; an empty list retains them.";
     "unclean.leader.election.enable" Boolean "false" any(), Medium Resource,
@@ -42,13 +42,13 @@ keys! {
     "min.insync.replicas" Int "1" at_least(1), Medium Resource,
         "Minimum number of in-sync replicas, including the leader, for produce requests with acks=all.";
     "compression.type" String "producer" Validator::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Medium Resource,
-        "Compression of this topic's stored batches: producer retains that of the producer; otherwise gzip, snappy, lz4, zstd or uncompressed.";
+        "Compression of this topic's stored batches: producer keeps the producer's codec; otherwise gzip, snappy, lz4, zstd or uncompressed.";
     "compression.gzip.level" Int "-1" Validator::GzipLevel, Medium Resource,
-        "Level where gzip is the codec of the log; -1 is the codec's own default.";
+        "Compression level if compression.type is gzip; -1 is the codec's own default.";
     "compression.lz4.level" Int "9" between(1.0, 17.0), Medium Resource,
-        "Level where lz4 is the codec of the log.";
+        "Compression level if compression.type is lz4.";
     "compression.zstd.level" Int "3" between(-131072.0, 22.0), Medium Resource,
-        "Level where zstd is the codec of the log; negative levels are faster.";
+        "Compression level if compression.type is zstd; negative levels are faster.";
     "preallocate" Boolean "false" any(), Medium Resource,
         "Preallocates the file of a new segment.";
     "message.timestamp.type" String "CreateTime" Validator::OneOf(&["CreateTime", "LogAppendTime"]), Medium Resource,
@@ -58,9 +58,9 @@ keys! {
     "message.timestamp.after.max.ms" Long "3600000" at_least(0), Medium Resource,
         "Maximum time by which a record's timestamp may be later than the broker's clock. No effect with LogAppendTime.";
     "leader.replication.throttled.replicas" List "" Validator::ThrottledReplicas, Medium Resource,
-        "Replicas that are throttled where they are led, as partition:broker, comma separated; * is all.";
+        "Replicas that are throttled on the leader side, as partition:broker, comma separated; * is all.";
     "follower.replication.throttled.replicas" List "" Validator::ThrottledReplicas, Medium Resource,
-        "Replicas that are throttled where they follow, as partition:broker, comma separated; * is all.";
+        "Replicas that are throttled on the follower side, as partition:broker, comma separated; * is all.";
     "remote.storage.enable" Boolean "false" any(), Medium Resource,
         "Copies sealed segments of this topic to remote storage.";
     "local.retention.ms" Long "-2" at_least(-2), Medium Resource,
@@ -72,5 +72,5 @@ keys! {
     "remote.log.delete.on.disable" Boolean "false" any(), Medium Resource,
         "Deletes the remote segments when remote storage is disabled for this topic.";
     "internal.segment.bytes" Int null any(), Medium Resource internal,
-        "Segment size below the usual bound. For tests.";
+        "Segment size that may be below the usual minimum. For tests.";
 }

@@ -10,7 +10,7 @@ keys! {
     "transaction.state.log.load.buffer.size" Int "5242880" at_least(1), High ReadOnly,
         "Bytes that are read at once while a partition of the transactions topic is loaded.";
     "transaction.state.log.replication.factor" Short "3" at_least(1), High ReadOnly,
-        "Replicas of the transactions topic. It cannot be created before there are as many brokers.";
+        "Replication factor of the transactions topic. The topic cannot be created until the cluster has this many brokers.";
     "transaction.state.log.num.partitions" Int "50" at_least(1), High ReadOnly,
         "Partitions of the transactions topic. Never change it once the topic exists.";
     "transaction.state.log.segment.bytes" Int "104857600" at_least(1), High ReadOnly,
@@ -26,7 +26,7 @@ keys! {
     "transaction.max.timeout.ms" Int "900000" at_least(1), High ReadOnly,
         "Maximum transaction timeout that producers can request.";
     "transaction.abort.timed.out.transaction.cleanup.interval.ms" Int "10000" at_least(1), Low ReadOnly,
-        "Interval between searches for transactions that have timed out and must be aborted.";
+        "Interval between checks for transactions that have timed out and must be aborted.";
     "transaction.remove.expired.transaction.cleanup.interval.ms" Int "3600000" at_least(1), Low ReadOnly,
         "Interval between removals of expired transactional ids.";
     "transaction.two.phase.commit.enable" Boolean "false" any(), Low ReadOnly,

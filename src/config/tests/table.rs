@@ -51,7 +51,7 @@ fn every_key_is_documented() {
 }
 
 #[test]
-fn no_text_makes_a_key_panic() {
+fn parsing_a_value_never_panics() {
     let odd = [
         "",
         " ",

@@ -7,7 +7,8 @@ use crate::{AlterConfigError, Scope};
 /// Validates a single config of a client metrics subscription.
 ///
 /// # Errors
-/// `INVALID_REQUEST` for unknown names and intervals, `INVALID_CONFIG` for the rest (`ClientMetricsConfigs.validate`).
+/// `INVALID_REQUEST` for an unknown name or an out-of-range interval, otherwise `INVALID_CONFIG`
+/// (`ClientMetricsConfigs.validate`).
 pub fn validate_client_metrics(name: &str, value: &str) -> Result<(), AlterConfigError> {
     validate_client_metrics_configs(&Settings::from([(name.to_owned(), value.to_owned())]))
 }
@@ -48,7 +49,8 @@ static MATCHED: &[&str] = &[
     "client_source_port",
 ];
 
-/// Returns whether a regular expression has balanced brackets. The pattern is only compiled later, on the broker.
+/// Returns whether a regular expression has balanced brackets. This is only a rough syntax check: the pattern is not
+/// compiled.
 fn balanced(pattern: &str) -> bool {
     let mut open = Vec::new();
     let mut chars = pattern.chars();

@@ -16,7 +16,7 @@ pub fn validate_topic_config(name: &str, value: &str) -> Result<(), AlterConfigE
 }
 
 /// Validates the complete new configs of a topic, with the broker's values for the other keys (`LogConfig.validate`).
-/// `existing` are its present configs.
+/// `existing` holds the topic's current configs.
 ///
 /// # Errors
 /// `INVALID_CONFIG`.

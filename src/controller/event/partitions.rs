@@ -20,11 +20,11 @@ pub struct NewIsr {
     pub topic_id: TopicId,
     /// The partition.
     pub partition: PartitionIndex,
-    /// The leader epoch of the broker.
+    /// The leader epoch in which the broker leads the partition.
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the broker knows.
     pub partition_epoch: PartitionEpoch,
-    /// The in-sync replicas with their broker epochs; -1 where the leader does not know it (KIP-903).
+    /// The in-sync replicas with their broker epochs; an epoch is -1 if the leader does not know it (KIP-903).
     pub isr: Vec<(NodeId, BrokerEpoch)>,
     /// True if the leader is still recovering from an unclean election (KIP-704).
     pub recovering: bool,

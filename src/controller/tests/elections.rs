@@ -14,7 +14,8 @@ fn elect(script: &mut Script, kind: ElectionKind, partitions: Option<&[(&str, &[
     send(script, &format!("elect {kind:?}"), Event::ElectLeaders(ElectLeaders { kind, partitions }));
 }
 
-/// Returns a cluster of brokers 1 to 3, where 2 leads `t-0` because its preferred leader 1 was fenced for a while.
+/// Returns a cluster of brokers 1 to 3, where broker 2 leads `t-0` because its preferred leader 1 was fenced for a
+/// while.
 fn with_another_leader() -> Script {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3]), (1, &[2, 3, 1])]));
@@ -85,7 +86,7 @@ fn preferred_leaders_are_elected_periodically() {
     alter_isr(&mut script, 2, wanted);
     script.text();
     pass_seconds(&mut script, 299, &[1, 2, 3]);
-    assert_eq!(written_records(&mut script), "", "every five minutes");
+    assert_eq!(written_records(&mut script), "", "no election before five minutes have passed");
     pass_seconds(&mut script, 1, &[1, 2, 3]);
     expect![[r#"
         tick
@@ -177,7 +178,8 @@ fn after_an_unclean_restart_a_replica_is_not_eligible() {
         fence(&mut script, broker);
     }
     script.text();
-    // 2 and 3 are eligible. 3 may have lost its last writes, and 1 was not in sync when the last write was committed.
+    // Brokers 2 and 3 are eligible. Broker 3 may have lost its last writes, and broker 1 was not in sync when the last
+    // write was committed.
     for broker in [3, 1] {
         go_silent(&mut script, broker);
         let again = RegisterBroker { incarnation: id(50 + broker as u8), ..registration(broker) };

@@ -25,7 +25,7 @@ fn partition_changes(script: &mut Script) -> String {
 }
 
 #[test]
-fn a_partition_without_a_leader_keeps_them_when_the_topic_changes() {
+fn a_partition_without_a_leader_keeps_its_elr_when_the_topic_changes() {
     let mut script = without_leader();
     send(&mut script, "set", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
     send(&mut script, "delete", alter(2, "t", &[(MIN_ISR, 1, None)]));
@@ -41,7 +41,7 @@ fn a_partition_without_a_leader_keeps_them_when_the_topic_changes() {
 }
 
 #[test]
-fn a_partition_without_a_leader_keeps_them_when_the_default_of_the_cluster_changes() {
+fn a_partition_without_a_leader_keeps_its_elr_when_the_default_of_the_cluster_changes() {
     let mut script = without_leader();
     send(&mut script, "same value", alter(4, "", &[(MIN_ISR, 0, Some("1"))]));
     send(&mut script, "other value", alter(4, "", &[(MIN_ISR, 0, Some("3"))]));
@@ -57,11 +57,11 @@ fn a_partition_without_a_leader_keeps_them_when_the_default_of_the_cluster_chang
 }
 
 #[test]
-fn a_leader_that_needs_no_other_replica_ends_their_eligibility() {
+fn a_leader_that_needs_no_other_replica_clears_the_elr() {
     let mut script = without_leader();
     send(&mut script, "min isr", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
     script.text();
-    // 2 commits records alone from now on, so 3 must not be elected after it.
+    // Broker 2 commits records alone from now on, so broker 3 must not be elected after it.
     send_heartbeat(&mut script, 2);
     fence(&mut script, 2);
     send_heartbeat(&mut script, 3);
@@ -75,7 +75,7 @@ fn a_leader_that_needs_no_other_replica_ends_their_eligibility() {
 }
 
 #[test]
-fn they_stay_while_the_isr_is_still_below_its_minimum() {
+fn the_elr_is_kept_while_the_isr_is_still_below_its_minimum() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3]), (1, &[1, 2, 3]), (2, &[3, 2, 1])]));
     fence(&mut script, 2);
@@ -97,7 +97,7 @@ fn they_stay_while_the_isr_is_still_below_its_minimum() {
 }
 
 #[test]
-fn partitions_with_a_leader_lose_them_while_others_keep_them() {
+fn partitions_with_a_leader_lose_their_elr_while_leaderless_ones_keep_it() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2]), (1, &[2, 3])]));
     fence(&mut script, 2);
@@ -112,7 +112,7 @@ fn partitions_with_a_leader_lose_them_while_others_keep_them() {
 }
 
 #[test]
-fn the_default_of_the_cluster_changes_only_topics_that_it_concerns() {
+fn a_new_cluster_default_clears_the_elr_of_affected_topics_only() {
     let mut script = cluster(3);
     send(&mut script, "default", alter(4, "", &[(MIN_ISR, 0, Some("2"))]));
     let topics: [(&str, u8, &[i32]); 3] = [("keeps", 1, &[2, 3]), ("loses", 2, &[1, 2]), ("has-none", 3, &[1])];
@@ -131,7 +131,7 @@ fn the_default_of_the_cluster_changes_only_topics_that_it_concerns() {
 }
 
 #[test]
-fn they_do_not_outlive_a_change_while_the_feature_is_disabled() {
+fn disabling_the_feature_clears_the_elr_of_partitions_with_a_leader() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2]), (1, &[2, 3])]));
     fence(&mut script, 2);

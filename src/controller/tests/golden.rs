@@ -1,7 +1,7 @@
 //! Compares partition changes with the records of Apache Kafka 4.3.1's `PartitionChangeBuilder`, byte by byte.
 //!
-//! A line of the file has a partition, the live brokers and the requested change; `~` means unchanged, `-` the empty
-//! list. After the arrow follows the record with its frame, in hexadecimal.
+//! Each line of the test data gives a partition, the live brokers and the requested change; `~` means unchanged, `-`
+//! the empty list. The arrow is followed by the expected record with its header, in hexadecimal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ fn record_of(line: &Line<'_>) -> String {
         change.moved = Some((NodeId(*broker), directory(*dir)));
     }
     let Some(mut record) = change.record(id(7), PartitionIndex(3)) else { return "none".to_owned() };
-    // The records were taken in a setting where a replica without an assigned directory has the id zero.
+    // In the recorded test data, a replica without an assigned directory has the directory id zero.
     let unassigned = record.directories.iter_mut().flatten().filter(|it| **it == Uuid::UNASSIGNED_DIR);
     unassigned.for_each(|it| *it = Uuid::ZERO);
     let bytes = Record::from(record).encode(MetadataVersion(line.number("mv") as i16)).unwrap();
@@ -119,7 +119,7 @@ fn partition_change_records_are_those_of_apache_kafka() {
     for text in all.lines() {
         let (given, kafka) = text.split_once(" => ").unwrap();
         let line = Line(given.split(' ').map(|it| it.split_once('=').unwrap()).collect());
-        // Kafka has no such partition: it ends all eligibility when `min.insync.replicas` is lowered to 1.
+        // Skip a state that Kafka cannot reach: it clears the ELR when `min.insync.replicas` is lowered to 1.
         if line.number("min") == 1 && line.0["isr"] == "-" && line.0["elr"].contains(',') {
             continue;
         }

@@ -50,7 +50,7 @@ fn an_unclean_leader_has_recovered() {
     go_silent(&mut script, 1);
     send(&mut script, "", Event::RegisterBroker(RegisterBroker { incarnation: id(9), ..registration(1) }));
     send_heartbeat(&mut script, 1);
-    assert!(partition(script.shard.latest(), "t", 0).recovering, "killed and back");
+    assert!(partition(script.shard.latest(), "t", 0).recovering, "restarted uncleanly");
     script.text();
     let wanted = NewIsr { recovering: false, ..new_isr(&script, &[1]) };
     alter_isr(&mut script, 1, wanted);

@@ -159,7 +159,7 @@ pub(super) fn partition<'a>(image: &'a Image, topic: &str, index: i32) -> &'a Pa
     image.partition(topic, PartitionIndex(index)).unwrap()
 }
 
-/// Advances the clock by `seconds`. In each of them the brokers in `alive` send a heartbeat, and the controller gets a
+/// Advances the clock by `seconds`. Every second, the brokers in `alive` send a heartbeat, and the controller gets a
 /// tick.
 pub(super) fn pass_seconds(script: &mut Script, seconds: i64, alive: &[i32]) {
     for _ in 0..seconds {
@@ -169,7 +169,7 @@ pub(super) fn pass_seconds(script: &mut Script, seconds: i64, alive: &[i32]) {
     }
 }
 
-/// Stops the heartbeats of a broker for 7 seconds, in which its session does not expire.
+/// Stops the heartbeats of a broker for 7 seconds, which is less than the session timeout.
 pub(super) fn go_silent(script: &mut Script, broker: i32) {
     let brokers = &script.shard.latest().brokers;
     let others = brokers.values().filter(|it| !it.fenced && it.broker_id != NodeId(broker));
@@ -191,7 +191,7 @@ pub(super) fn create_with_min_isr_2(n: u8, assignments: &[(i32, &[i32])]) -> Eve
     create(vec![NewTopic { configs, ..assigned("t", n, assignments) }])
 }
 
-/// Returns a new ISR for `t-0`, with its present epochs.
+/// Returns a new ISR for `t-0`, with its current epochs.
 pub(super) fn new_isr(script: &Script, isr: &[i32]) -> NewIsr {
     let now = partition(script.shard.latest(), "t", 0);
     NewIsr {
@@ -204,7 +204,7 @@ pub(super) fn new_isr(script: &Script, isr: &[i32]) -> NewIsr {
     }
 }
 
-/// Submits an AlterPartition request of the leader of `t-0`.
+/// Submits an AlterPartition request from `broker`.
 pub(super) fn alter_isr(script: &mut Script, broker: i32, partition: NewIsr) {
     let epoch = heartbeat(script, broker).epoch;
     let request = AlterPartition { broker: NodeId(broker), epoch, partitions: vec![partition] };

@@ -65,14 +65,14 @@ fn a_fenced_broker_gets_replicas_last_and_never_leads() {
     let mut script = racks(&[(1, ""), (2, ""), (3, "")]);
     fence(&mut script, 3);
     for replicas in placed(&mut script, 20, 2) {
-        assert!(!replicas.contains(&3), "there are others: {replicas:?}");
+        assert!(!replicas.contains(&3), "unfenced brokers are preferred: {replicas:?}");
     }
     for replicas in placed(&mut script, 20, 3) {
         assert_eq!(replicas[2], 3, "{replicas:?}");
     }
     let name = script.shard.latest().topics().last().unwrap().name.to_string();
     assert_eq!(partition(script.shard.latest(), &name, 0).isr.len(), 2, "not in sync while it is fenced");
-    // A rack in which all are fenced gets replicas, but no leaders.
+    // A rack whose brokers are all fenced gets replicas, but no leaders.
     let mut script = racks(&[(1, "a"), (2, "a"), (3, "B"), (4, "B")]);
     for replicas in placed(&mut script, 20, 2) {
         assert!(replicas[0] <= 2 && replicas[1] >= 3, "{replicas:?}");
@@ -89,7 +89,7 @@ fn a_broker_in_controlled_shutdown_gets_no_new_replicas() {
     send(&mut script, "create", create(vec![topic("big", 98, 1, 3)]));
     assert!(script.text().contains("because only 2 broker(s) are registered"));
     fence(&mut script, 3);
-    assert!(placed(&mut script, 1, 3)[0][2] == 3, "as any fenced broker");
+    assert!(placed(&mut script, 1, 3)[0][2] == 3, "placed like any other fenced broker");
 }
 
 #[test]
@@ -121,14 +121,14 @@ fn new_partitions_are_placed_over_all_brokers() {
     script.text();
     fence(&mut script, 1);
     send(&mut script, "more", more(45, Some(&[&[1, 2, 3]])));
-    assert_eq!(partition(script.shard.latest(), "t", 44).leader, NodeId(2), "the first that lives");
+    assert_eq!(partition(script.shard.latest(), "t", 44).leader, NodeId(2), "the first active replica leads");
     send(&mut script, "more", more(46, Some(&[&[1, 2]])));
     let text = script.text();
     assert!(text.contains("not consistent with previous partitions, which have 3 replica(s)."), "{text}");
 }
 
 #[test]
-fn default_replication_factor_and_partitions_are_the_controllers() {
+fn default_replication_factor_and_partitions_come_from_the_controller_config() {
     let mut script = cluster_with(4, "default.replication.factor=3\nnum.partitions=5\n");
     assert!(placed(&mut script, -1, -1).iter().all(|replicas| replicas.len() == 3));
     assert_eq!(script.shard.latest().topics().next().unwrap().partitions.size(), 5);

@@ -29,7 +29,8 @@ enum Step {
     MinIsr(u8, i32),
     DefaultMinIsr(i32),
     Unclean(u8, bool),
-    /// The leader requests an ISR of the replicas in the mask; only of active ones if it is even.
+    /// The leader requests an ISR of the replicas whose bits are set in the mask (the last field). Inactive brokers are
+    /// included only if bit 0 is set.
     Isr(u8, i32, u8),
     Reassign(u8, i32, Vec<i32>),
     Cancel(u8, i32),
@@ -183,7 +184,7 @@ fn check(before: &Image, after: &Image) {
             assert!(!now.recovering || now.isr.len() <= 1, "a leader recovers alone: {at}");
             let moving = now.adding_replicas.iter().chain(&now.removing_replicas);
             assert!(moving.clone().all(|id| now.replicas.contains(id)), "only replicas move: {at}");
-            assert_eq!(now.replicas.iter().collect::<BTreeSet<_>>().len(), now.replicas.len(), "each once: {at}");
+            assert_eq!(now.replicas.iter().collect::<BTreeSet<_>>().len(), now.replicas.len(), "no duplicates: {at}");
             assert_eq!(now.directories.len(), now.replicas.len(), "{at}");
             let Some(old) = before.topic_by_id(topic.id).and_then(|topic| topic.partitions.get(index)) else {
                 continue;

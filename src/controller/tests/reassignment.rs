@@ -60,9 +60,9 @@ fn a_reassignment_without_new_replicas_completes_at_once() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     script.text();
-    reassign(&mut script, Some(&[3, 1, 2])); // Another order.
-    reassign(&mut script, Some(&[3, 1, 2])); // The same.
-    reassign(&mut script, Some(&[3, 2])); // One replica less: the leader.
+    reassign(&mut script, Some(&[3, 1, 2])); // Only reorders the replicas.
+    reassign(&mut script, Some(&[3, 1, 2])); // Changes nothing.
+    reassign(&mut script, Some(&[3, 2])); // Removes the leader's replica.
     expect![[r#"
         reassign
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, replicas: [3, 1, 2], directories: [Z2dnZ2dnZ2dnZ2dnZ2dnZw, ZWVlZWVlZWVlZWVlZWVlZQ, ZmZmZmZmZmZmZmZmZmZmZg] }
@@ -95,7 +95,7 @@ fn a_reassignment_that_is_replaced_by_another_ends() {
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     script.text();
     reassign(&mut script, Some(&[4, 5, 6]));
-    reassign(&mut script, Some(&[1, 2, 3])); // Back, which completes at once.
+    reassign(&mut script, Some(&[1, 2, 3])); // Back to the original replicas; completes at once.
     reassign(&mut script, Some(&[4, 2, 3]));
     reassign(&mut script, Some(&[4, 2, 3, 1])); // No replica is removed any more.
     let wanted = new_isr(&script, &[1, 2, 3, 4]);

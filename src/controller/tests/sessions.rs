@@ -187,7 +187,7 @@ fn wrong_evidence_fences_a_broker_only_once() {
         pass_seconds(&mut script, 1, &[1, 2, 3]);
     }
     report_evidence(&mut script);
-    assert!(script.shard.latest().is_active(NodeId(1)), "once is enough for one incarnation");
+    assert!(script.shard.latest().is_active(NodeId(1)), "evidence is ignored after it was wrong once");
     pass_seconds(&mut script, 10, &[2, 3]);
     assert!(!script.shard.latest().is_active(NodeId(1)), "its session still expires");
 }
@@ -235,7 +235,7 @@ fn a_broker_on_a_copied_disk_cannot_register_while_the_original_lives() {
         pass_seconds(&mut script, 1, &[1]);
         assert!(!register_on_the_disk_of_2(&mut script, n), "one second of silence");
         unreachable(&mut script, 2, Evidence::Disconnected);
-        assert!(!register_on_the_disk_of_2(&mut script, n), "a broker that ends a connection may live");
+        assert!(!register_on_the_disk_of_2(&mut script, n), "a disconnect alone proves nothing");
         pass_seconds(&mut script, 1, &[1, 2]);
         assert!(!register_on_the_disk_of_2(&mut script, n), "it has just sent a heartbeat");
     }

@@ -7,7 +7,7 @@ use model::{ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Topi
 use crate::ApiError;
 use crate::placement::{default_directory, has_uncordoned_dir};
 
-/// Returns the replicas on active brokers, which form the first ISR.
+/// Returns the replicas on active brokers, which form the initial ISR.
 pub(super) fn active_replicas(image: &Image, replicas: &[NodeId]) -> Vec<NodeId> {
     replicas.iter().copied().filter(|id| image.is_active(*id)).collect()
 }

@@ -89,7 +89,7 @@ fn repeated_ids(topics: &[TopicRef]) -> BTreeSet<TopicId> {
     ids.filter(|id| !once.insert(*id)).collect()
 }
 
-/// Returns the topics that a request has both by name and by id (`ControllerApis.deleteTopics`).
+/// Returns the topics that a request specifies both by name and by id (`ControllerApis.deleteTopics`).
 fn named_and_by_id(image: &Image, topics: &[TopicRef]) -> BTreeSet<TopicId> {
     let ids: BTreeSet<TopicId> = topics.iter().filter(|it| it.name.is_none()).map(|it| it.id).collect();
     let names = topics.iter().filter(|it| it.id.is_zero()).filter_map(|it| it.name.as_deref());

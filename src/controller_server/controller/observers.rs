@@ -9,7 +9,7 @@ const SESSION_MS: i64 = 300_000;
 /// The maximum number of observers that are tracked; far more than any real cluster has.
 const MAX_OBSERVERS: usize = 10_000;
 
-/// Observers that have fetched in the present leader epoch.
+/// Observers that have fetched in the current leader epoch.
 #[derive(Default)]
 pub struct Observers {
     epoch: LeaderEpoch,
@@ -28,7 +28,7 @@ pub struct Observer {
 }
 
 impl Observers {
-    /// Records a fetch from `end`, while the log ends at `log_end`.
+    /// Records an observer's fetch at offset `end`, when the leader's log ends at `log_end`.
     pub fn record_fetch(
         &mut self,
         epoch: LeaderEpoch,

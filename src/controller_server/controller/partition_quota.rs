@@ -1,5 +1,5 @@
-//! The quota for created and deleted partitions (KIP-599): the controller's state machine decides, see
-//! `controller::Event::Limited`.
+//! The controller mutation quota, which limits partition creations and deletions (KIP-599). The controller's state
+//! machine enforces it; see `controller::Event::Limited`.
 
 use std::time::Duration;
 

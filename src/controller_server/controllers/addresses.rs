@@ -1,4 +1,4 @@
-//! Addresses of the controllers, configured or learned from responses, and the security of their listener.
+//! Addresses of the controllers, configured or learned from responses, and the security settings of their listener.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ impl Addresses {
         ChannelBuilder { metrics: Some(self.raft_metrics.clone()), ..self.channel.clone() }
     }
 
-    /// Returns the traffic on the connections of [`Addresses::raft_channel`].
+    /// Returns the traffic metrics of the connections of [`Addresses::raft_channel`].
     pub fn raft_metrics(&self) -> &Arc<ChannelMetrics> {
         &self.raft_metrics
     }

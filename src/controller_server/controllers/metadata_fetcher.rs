@@ -47,7 +47,7 @@ struct LeaderState {
 type Target = (String, u16);
 
 impl MetadataFetcher {
-    /// Makes the source for the observer `node_id`, whose metadata log is in `directory`.
+    /// Creates the source for the observer `node_id`, whose metadata log is in `directory`.
     pub fn new(
         (node_id, directory): (NodeId, DirectoryId),
         cluster_id: String,
@@ -176,11 +176,11 @@ impl MetadataFetcher {
 
     fn to_error(&self, code: i16) -> io::Error {
         let name = ErrorCode::from_code(code).map_or("an unknown error", ErrorCode::name);
-        io::Error::other(format!("the controller rejects the fetch of the metadata log: {name}"))
+        io::Error::other(format!("the controller rejected the fetch of the metadata log: {name}"))
     }
 }
 
-/// The fetch is to be repeated with the new leader or epoch.
+/// The fetch must be retried with the new leader or epoch.
 struct Redirect;
 
 fn address(endpoint: &NodeEndpoint) -> Option<(String, u16)> {
@@ -231,7 +231,7 @@ impl MetadataSource for MetadataFetcher {
                     bytes: chunk.unaligned_records,
                 }),
                 other => {
-                    // The next fetch finds the leader.
+                    // Forget the leader, so that the next fetch rediscovers it.
                     self.state.lock().leader = None;
                     Err(self
                         .to_error(other.map_or(response.error_code, |chunk| chunk.error_code.max(response.error_code))))

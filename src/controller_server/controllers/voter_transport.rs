@@ -46,7 +46,7 @@ struct PendingMessage {
 }
 
 impl VoterTransport {
-    /// Makes the transport. Connections are opened on the first message, within `timeout`.
+    /// Creates the transport. Connections are opened on first use; `timeout` is the connect timeout.
     pub fn new(node_id: NodeId, addresses: &Addresses, timeout: Duration) -> Self {
         let mut channels = BTreeMap::new();
         for (id, (host, port)) in addresses.voters().filter(|(id, _)| *id != node_id) {

@@ -14,7 +14,7 @@ use wire::client::PeerVersions;
 
 /// Timeout for resolving a host name, and for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Limit in bytes for what is read from one connection. An ApiVersions response has less than a kilobyte.
+/// Limit in bytes for what is read from one connection. An ApiVersions response is smaller than a kilobyte.
 const MAX_BYTES: usize = 16 << 10;
 /// Security protocols whose listeners respond to ApiVersions at once: PLAINTEXT and SASL_PLAINTEXT.
 const UNENCRYPTED: [i16; 2] = [SecurityProtocol::Plaintext.id(), SecurityProtocol::SaslPlaintext.id()];
@@ -81,8 +81,8 @@ async fn addresses(end_point: &BrokerEndpoint) -> Option<Vec<SocketAddr>> {
     (!resolved.iter().any(is_wildcard)).then_some(resolved)
 }
 
-/// Returns true if the connection is to itself, which may happen on a port of this machine without a listener
-/// (simultaneous open).
+/// Returns true if the socket is connected to itself, which can happen when connecting to a local port that has no
+/// listener (TCP simultaneous open).
 fn is_self_connection(stream: &Stream) -> bool {
     stream.local_addr().is_ok_and(|own| own == stream.peer_addr())
 }

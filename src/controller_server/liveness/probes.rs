@@ -55,7 +55,7 @@ impl Probes {
         }
     }
 
-    /// Stops all probes. On return none of them sends evidence any more.
+    /// Stops all probes. Once this returns, they send no more reports to the controller.
     pub async fn stop(&mut self) {
         for mut probe in std::mem::take(&mut self.by_broker).into_values() {
             probe.task.abort();

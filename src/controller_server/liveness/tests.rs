@@ -104,7 +104,7 @@ async fn a_broker_is_fenced_only_if_all_its_endpoints_refuse() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_sent_to_tls_and_sasl_listeners() {
+async fn nothing_is_sent_to_tls_listeners() {
     let controller = TestController::start(LONG_SESSION_MS).await;
     let mut broker_socket = FakeBroker::start(Behavior::Silent);
     let end_point = BrokerEndpoint { security_protocol: 1, ..broker_socket.end_point() };

@@ -32,8 +32,8 @@ impl Groups {
     }
 
     /// Builds the classic group of these members, all of which use the classic protocol. `assignment` creates a
-    /// member's assignment from its id and its metadata for the selected protocol. Returns `None` if that fails for one
-    /// of them.
+    /// member's assignment from its id and its metadata for the selected protocol. Returns `None` if `assignment` fails
+    /// for any member.
     pub(crate) fn build_classic_group<'a>(
         &self,
         now: Timestamp,

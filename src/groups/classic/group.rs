@@ -10,7 +10,7 @@ use crate::records::{GroupMetadataKey, GroupMetadataValue};
 use crate::timers::Timer;
 use crate::{GroupId, JoinGroupResult, MemberId, Record, Response, SyncGroupResult, Token};
 
-/// The state of a classic group (`ClassicGroupState`). `Dead` is a group that does not exist.
+/// The state of a classic group (`ClassicGroupState`). Kafka's `Dead` has no variant: such a group is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupState {
     /// The group has no members.
@@ -35,7 +35,7 @@ impl GroupState {
     }
 }
 
-/// A classic group with members or pending members. The module header lists its states.
+/// A classic group with members or pending members. The `classic` module lists its state transitions.
 #[derive(Clone, Debug)]
 pub(crate) struct ClassicGroup {
     pub(crate) id: GroupId,
@@ -58,7 +58,7 @@ pub(crate) struct ClassicGroup {
     pub(super) awaiting_join: usize,
     /// The number of members that support each protocol.
     pub(super) supported_protocols: BTreeMap<String, usize>,
-    /// The topics that members of type `consumer` subscribe to; `None` if a subscription cannot be decoded.
+    /// The topics that members of type `consumer` subscribe to; `None` if unknown or undecodable.
     pub(crate) subscribed: Option<BTreeSet<TopicName>>,
     /// True if members were added to the initial rebalance since its last deadline.
     pub(super) new_member_added: bool,

@@ -21,12 +21,13 @@ pub(crate) struct Member {
     pub(crate) join: Option<Token>,
     /// The parked SyncGroup request, until the group leader sends the assignment.
     pub(crate) sync: Option<Token>,
-    /// True until the member's first generation.
+    /// True until the member's first JoinGroup completes.
     pub(super) is_new: bool,
 }
 
 impl Member {
-    /// Restores a member from its record. It supports the protocol of the generation.
+    /// Restores a member from its record. Only the generation's `protocol` is stored, so the restored member supports
+    /// no other.
     pub(super) fn from_record(record: &MemberMetadata, protocol: Option<&str>) -> Self {
         let protocol =
             Protocol { name: protocol.unwrap_or_default().to_owned(), metadata: record.subscription.clone() };

@@ -69,7 +69,7 @@ impl ClassicGroup {
     }
 
     /// Returns the topics that a member subscribes to; `None` if the protocol type is not `consumer` or the
-    /// subscription cannot be decoded.
+    /// subscription is malformed or larger than `MAX_DECODED_BYTES`.
     pub(super) fn topics_in(&self, protocols: &[Protocol]) -> Option<BTreeSet<TopicName>> {
         let preferred = protocols.first().filter(|_| self.is_consumer_type())?;
         if preferred.metadata.len() > MAX_DECODED_BYTES {
@@ -78,8 +78,8 @@ impl ClassicGroup {
         Some(ConsumerProtocolSubscription::topics_of(&preferred.metadata)?.into_iter().collect())
     }
 
-    /// Returns true if the group uses offsets of this topic. If subscriptions cannot be decoded, all topics count as
-    /// used.
+    /// Returns true if the group subscribes to this topic. A `consumer` group whose subscriptions are unknown or
+    /// undecodable counts as subscribed to every topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),

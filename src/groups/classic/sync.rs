@@ -89,8 +89,8 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Stores the group leader's assignment. Members receive their parts when the record is committed; a member without
-    /// one receives an empty assignment.
+    /// Stores the group leader's assignment. Members receive their parts when the record is committed; a member that
+    /// the leader omitted receives an empty assignment.
     fn assign(&mut self, ctx: &mut GroupContext<'_>, assignments: Vec<(String, Bytes)>) {
         let mut by_member: BTreeMap<String, Bytes> = assignments.into_iter().collect();
         for member in self.members.values_mut() {

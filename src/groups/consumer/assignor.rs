@@ -1,8 +1,8 @@
 //! Server-side assignors: functions from members, subscriptions and current assignments to a new target assignment
 //! (KIP-848).
 //!
-//! Apache Kafka iterates over members in the order of a Java hash map. Here the order is that of the member ids, so
-//! that equal groups have equal results.
+//! Apache Kafka iterates over members in the order of a Java hash map. Here the order is that of the member ids, so the
+//! result is deterministic.
 
 mod heterogeneous;
 mod homogeneous;
@@ -63,7 +63,7 @@ impl Assignor {
         }
     }
 
-    /// Returns the assignor of this name.
+    /// Returns the assignor with this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|assignor| assignor.name() == name)
     }

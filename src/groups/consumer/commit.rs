@@ -28,13 +28,13 @@ pub struct ConsumerCommitter<'a> {
 pub enum CommitValidator {
     /// All partitions.
     All,
-    /// Partitions that were assigned to the member in this epoch or earlier, because the member has not received its
-    /// newer epoch yet (KIP-1251).
+    /// Partitions that were assigned to the member in the given epoch or earlier. Applies when the member commits with
+    /// an older epoch than its current one (KIP-1251).
     AssignedUpTo(Arc<Member>, i32),
 }
 
 impl ConsumerGroup {
-    /// Validates the committer. Returns the partitions that it may commit, or an error if there are none.
+    /// Validates the committer. Returns a validator for the individual partitions, or an error for the whole request.
     pub fn check_offset_commit(&self, committer: ConsumerCommitter<'_>) -> Result<CommitValidator, ErrorCode> {
         if committer.epoch < 0 && self.is_empty() {
             return Ok(CommitValidator::All); // An admin client, or a consumer with manual assignment.

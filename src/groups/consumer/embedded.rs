@@ -53,7 +53,8 @@ pub(crate) fn assignment(bytes: &Bytes, cluster: &ClusterView) -> Result<Partiti
     Ok(ids(decoded.assigned_partitions, cluster))
 }
 
-/// Encodes an assignment in the version of the member's `metadata`.
+/// Encodes an assignment in the same version as the member's subscription (`metadata`). Returns `None` if that version
+/// is invalid or encoding fails.
 pub(crate) fn write_assignment(partitions: &Partitions, metadata: &Bytes, cluster: &ClusterView) -> Option<Bytes> {
     let version = version(&mut metadata.clone())?;
     let topic = |(id, partitions): (&_, &std::collections::BTreeSet<_>)| {

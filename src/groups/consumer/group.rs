@@ -126,7 +126,7 @@ impl ConsumerGroup {
         self.members.values()
     }
 
-    /// The member of this id.
+    /// The member with this id.
     pub fn member(&self, id: &str) -> Option<&Arc<Member>> {
         self.members.get(id)
     }
@@ -193,7 +193,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// The server-side assignor that most members prefer; `None` if no member prefers one. In a tie, the last by name.
+    /// The server-side assignor that most members prefer; `None` if no member prefers one. In a tie, the name that
+    /// sorts last wins.
     pub fn preferred_assignor(&self) -> Option<&str> {
         let mut votes = std::collections::BTreeMap::<&str, usize>::new();
         for assignor in self.members.values().filter_map(|member| member.assignor.as_deref()) {
@@ -202,7 +203,8 @@ impl ConsumerGroup {
         votes.into_iter().max_by_key(|(_, votes)| *votes).map(|(name, _)| name)
     }
 
-    /// Returns the group id of a consumer group's record, and whether the record is a tombstone.
+    /// Returns the group id of a consumer group's record, and whether the record is a tombstone; `None` for other
+    /// records.
     pub(crate) fn of(record: &Record) -> Option<(&str, bool)> {
         match record {
             Record::ConsumerGroupMetadata(key, value) => Some((&key.group_id, value.is_none())),
@@ -300,7 +302,8 @@ impl ConsumerGroup {
         self.remove_from_indexes(Some(&old), None);
     }
 
-    /// Removes a member's old state from the indexes, except for entries that its new state keeps.
+    /// Removes a member's old state from the indexes, but keeps its topic counts if `new` subscribes to the same
+    /// topics.
     fn remove_from_indexes(&mut self, old: Option<&Member>, new: Option<&Member>) {
         let Some(old) = old else { return };
         if let Some(instance) = old.instance.as_ref().filter(|it| self.static_members.get(*it) == Some(&old.id)) {

@@ -1,6 +1,6 @@
 //! The metadata hash of a group's subscribed topics (KIP-1101). The group epoch is bumped when it changes.
 //!
-//! Records contain the hash, so it must equal Apache Kafka's byte by byte: `Utils.computeTopicHash` and
+//! Records contain the hash, so it must equal Apache Kafka's byte for byte: `Utils.computeTopicHash` and
 //! `Utils.computeGroupHash` over hash4j's XXH3-64, which writes numbers little-endian, and strings as UTF-16 followed
 //! by their length.
 
@@ -32,7 +32,7 @@ pub fn topic_hash(id: TopicId, name: &str, racks: &[Vec<Arc<str>>]) -> i64 {
     XxHash3_64::oneshot(&bytes) as i64
 }
 
-/// Returns the hash of a group from those of its topics, sorted by name. A group without topics has 0.
+/// Returns the hash of a group from its topic hashes, which must be in topic name order. Returns 0 if there are none.
 pub fn group_hash(topics: impl Iterator<Item = i64>) -> i64 {
     let bytes: Vec<_> = topics.flat_map(i64::to_le_bytes).collect();
     if bytes.is_empty() { 0 } else { XxHash3_64::oneshot(&bytes) as i64 }

@@ -115,7 +115,7 @@ impl Groups {
     }
 }
 
-/// Returns the member that a request without an instance id identifies. Creates it if it joins.
+/// Returns the member that a request without an instance id identifies. Creates the member if it is joining.
 fn dynamic_member(group: &ConsumerGroup, request: &ConsumerGroupHeartbeat) -> Result<Member, ApiError> {
     match group.member(&request.member) {
         Some(member) => {

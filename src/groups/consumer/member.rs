@@ -51,7 +51,7 @@ pub struct Member {
 /// The state of a member's reconciliation (`MemberState`). See the module `reconcile` for the transitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberState {
-    /// The member has its assignment of the member epoch.
+    /// The member holds its full assignment for its member epoch.
     Stable,
     /// The member has to revoke partitions before it can advance to the next epoch.
     UnrevokedPartitions,
@@ -104,7 +104,7 @@ impl Member {
         }
     }
 
-    /// Returns true if the member has exactly its target assignment of this epoch.
+    /// Returns true if the member has exactly its target assignment for this epoch.
     pub fn is_reconciled_to(&self, epoch: i32) -> bool {
         self.state == MemberState::Stable && self.epoch == epoch
     }

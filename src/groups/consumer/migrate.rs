@@ -54,7 +54,7 @@ impl Groups {
         Err(cannot_upgrade(&group.id, why))
     }
 
-    /// Converts a member of a classic group. Its target assignment is its current one.
+    /// Converts a member of a classic group. Also returns its target assignment, which equals its current assignment.
     fn to_consumer_member(
         &self,
         group: &ClassicGroup,
@@ -114,7 +114,8 @@ impl Groups {
         self.settings.consumer.migration.downgrade && members as i64 <= i64::from(self.settings.max_size)
     }
 
-    /// Builds the classic group that a consumer group becomes, with the last target assignment.
+    /// Builds the classic group that a consumer group becomes, with the last target assignment. Returns `None` if an
+    /// assignment cannot be encoded or the group's record would not fit in a batch.
     pub(crate) fn build_downgraded_group(
         &mut self,
         now: Timestamp,

@@ -1,7 +1,7 @@
 //! Subscriptions by regular expression (KIP-848), in the syntax of RE2/J.
 //!
-//! Like RE2/J, the regex engine matches in linear time, so the only risk from a client's expression is memory use,
-//! which is capped. An expression must match the whole topic name.
+//! Like RE2/J, the regex engine matches in linear time, and the size of a compiled expression is capped. An expression
+//! must match the whole topic name.
 
 mod syntax;
 
@@ -72,7 +72,7 @@ mod tests {
         assert_eq!(matches(r"\141\x62\x{63}", &["abc"]), ["abc"]);
         assert_eq!(matches(r"[\w-z]+", &["a-z"]), ["a-z"]);
         assert_eq!(matches(r"[\p{Greek}\pN]+|\P{Lu}z", &["12", "az", "Az"]), ["12", "az"]);
-        assert_eq!(matches("a?(?i)*b", &["a", "AAB", "aab"]), ["aab"], "flags stand between no operators");
+        assert_eq!(matches("a?(?i)*b", &["a", "AAB", "aab"]), ["aab"], "a repetition skips over flags");
         assert_eq!(matches("(?:a{1,2})?", &["a", "aa"]), ["a", "aa"]);
         assert_eq!(matches("a{1,2}(?i)?", &["a", "aaa"]), ["a"]);
     }

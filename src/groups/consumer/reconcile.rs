@@ -1,8 +1,8 @@
 //! Reconciliation: the next step of a member towards its target assignment (`CurrentAssignmentBuilder`).
 //!
 //! A member stays in its epoch until it has revoked all partitions that are not in its target. Then it advances to the
-//! target's epoch and is assigned the free partitions, and waits for the others until their owners have revoked them.
-//! The transitions of its [`MemberState`]:
+//! target's epoch and is assigned the free partitions, and waits for the remaining partitions until their owners have
+//! revoked them. The transitions of its [`MemberState`]:
 //!
 //! - to `UnrevokedPartitions`: the member owns partitions that are not in its target, or whose topic it no longer
 //!   subscribes to;
@@ -21,13 +21,14 @@ pub struct ReconcileInput<'a> {
     pub epoch: i32,
     /// The member's target assignment.
     pub target: &'a Partitions,
-    /// True if the member's subscription has just changed, so that partitions of other topics have to be revoked.
+    /// True if the member's subscription has just changed, so that partitions of unsubscribed topics have to be
+    /// revoked.
     pub subscription_changed: bool,
     /// True if the member subscribes to any topic.
     pub subscribes: bool,
     /// Returns true if the member subscribes to this topic and the topic exists.
     pub subscribes_to: &'a dyn Fn(TopicId) -> bool,
-    /// Returns true if a member owns this partition.
+    /// Returns true if any member owns this partition.
     pub is_owned: &'a dyn Fn(TopicId, PartitionIndex) -> bool,
     /// The partitions that the member reports as owned, if its request contains them.
     pub owned: Option<&'a Partitions>,

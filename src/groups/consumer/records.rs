@@ -23,7 +23,7 @@ pub(crate) struct Draft {
     pub records: Vec<Record>,
     /// True if the metadata hash was computed from the current topics.
     pub topics_checked: bool,
-    /// The changes for the history of the group.
+    /// The events to add to the group's history.
     pub events: Vec<GroupEvent>,
 }
 
@@ -34,7 +34,7 @@ impl Draft {
         Self { id: id.into(), group, records: vec![], topics_checked: false, events: vec![] }
     }
 
-    /// Adds an event to the history of the group, if the draft is written.
+    /// Queues an event for the group's history. It is dropped unless the draft is written.
     pub(crate) fn explain(&mut self, member: [&str; 3], reason: &str) {
         self.events.push(event(member, reason));
     }

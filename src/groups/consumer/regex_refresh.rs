@@ -12,7 +12,7 @@ use super::records::Draft;
 use crate::history::NO_MEMBER;
 use crate::{ClusterView, Decision, Effect, Event, Group, GroupId, Groups, State, VisibleTopics};
 
-/// A task that matches a group's regular expressions with the cluster's topics. Clones share their contents.
+/// A task that matches a group's regular expressions against the cluster's topics. Clones share their contents.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RegexRefresh {
     group: GroupId,
@@ -32,7 +32,7 @@ pub struct ResolvedRegexes {
 }
 
 impl RegexRefresh {
-    /// Matches the expressions. The returned event is for the coordinator that requested the refresh.
+    /// Matches the expressions. Send the returned event to the coordinator that requested the refresh.
     pub fn run(self) -> Event {
         let names = self.cluster.topics().map(|(name, _)| name);
         let mut topics = pattern::resolve(self.regexes.iter(), names);

@@ -51,7 +51,7 @@ impl Groups {
         out.write(draft);
     }
 
-    /// The group's own configuration, if it has one.
+    /// The group's configuration overrides, if any.
     pub(crate) fn group_config(&self, id: &str) -> Option<&GroupConfig> {
         self.cluster.configs.get(id)
     }
@@ -108,7 +108,7 @@ impl Groups {
         config.unwrap_or(self.settings.consumer.session_timeout_ms)
     }
 
-    /// Starts the member timers that are not running yet: all of them, after a load.
+    /// Starts the member timers that are not running yet. Called after a load and after a rejected append.
     pub(crate) fn load_consumer_group(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup) {
         let session = now.plus_ms(self.session_timeout_ms(id).into());
         for member in group.members() {

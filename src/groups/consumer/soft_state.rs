@@ -9,11 +9,11 @@ use crate::{ClusterView, Group, GroupId, State};
 /// The soft state of all consumer groups. It can be rebuilt at any time.
 #[derive(Debug)]
 pub(crate) struct SoftState {
-    /// The version of the topics from which each group's metadata hash was last computed.
+    /// The value of `ClusterView::changes` when each group's metadata hash was last computed.
     checked_topics: BTreeMap<GroupId, (i64, u64)>,
     /// Groups with a refresh of regular expressions in progress.
     pub(crate) refreshing_regexes: BTreeSet<GroupId>,
-    /// Topic hashes, for the subscribed topics.
+    /// The cached hashes of subscribed topics; cleared when any topic changes.
     pub(crate) topic_hashes: BTreeMap<TopicName, i64>,
     /// The offset of the metadata image in which topics were last created; -1 if no image was seen.
     pub(crate) newest_topic_version: i64,
@@ -41,7 +41,7 @@ impl SoftState {
         }
     }
 
-    /// Returns true if topics have changed since the group's metadata hash was last computed here.
+    /// Returns true if topics have changed since the group's metadata hash was last computed by this coordinator.
     pub(crate) fn must_check_topics(&self, group: &str, cluster: &ClusterView) -> bool {
         self.checked_topics.get(group) != Some(&cluster.changes())
     }
@@ -51,7 +51,7 @@ impl SoftState {
         self.checked_topics.insert(group.clone(), cluster.changes());
     }
 
-    /// Drops the state of a deleted group.
+    /// Drops the soft state of a group that was deleted, downgraded or reverted.
     pub(crate) fn forget(&mut self, group: &str) {
         self.checked_topics.remove(group);
         self.refreshing_regexes.remove(group);

@@ -27,7 +27,8 @@ pub(crate) struct RegexChange {
 
 impl Groups {
     /// Updates the group for a member's new regular expression (`maybeUpdateRegularExpressions`). `before` is the group
-    /// without the member's changes, `draft` the group with them, and `wall` the time to compare with records.
+    /// without the member's changes, `draft` the group with them, and `wall` the wall-clock time, which is compared
+    /// with the time of the last refresh.
     ///
     /// # Errors
     /// INVALID_REGULAR_EXPRESSION if the member's new expression is invalid.
@@ -79,8 +80,8 @@ impl Groups {
         due && !subscribed.is_empty()
     }
 
-    /// Adds a member's join or changed subscription to the history. `old` is the member before the request, `before`
-    /// the group. `given` is the client's reason.
+    /// Adds a member's join or changed subscription to the history. `old` and `before` are the member and the group
+    /// before the request. `given` is the client's reason.
     pub(crate) fn explain_subscription(
         before: &ConsumerGroup,
         (old, new): (&Member, &Member),
@@ -118,7 +119,8 @@ impl Groups {
         }
     }
 
-    /// Returns the hash of the group's existing topics (KIP-1101). Topic hashes are cached until topics change.
+    /// Returns the metadata hash of the subscribed topics that exist (KIP-1101). Topic hashes are cached until topics
+    /// change.
     pub(crate) fn metadata_hash(&mut self, group: &ConsumerGroup) -> i64 {
         let Self { cluster, consumer, .. } = self;
         let known = group.topics().keys().filter_map(|name| cluster.topic(name).map(|topic| (name, topic)));

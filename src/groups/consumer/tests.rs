@@ -15,7 +15,7 @@ use crate::*;
 struct Kit {
     shard: Shard<Groups>,
     now: i64,
-    /// The difference of the wall clock to the steady one, in milliseconds.
+    /// The offset of the wall clock from the steady clock, in milliseconds.
     wall: i64,
     cluster: Arc<ClusterView>,
     /// True if the log rejects the next append.
@@ -166,7 +166,7 @@ fn a_regex_matches_only_topics_that_the_client_may_describe() {
 }
 
 #[test]
-fn a_member_is_fenced_although_the_log_rejected_it_at_first() {
+fn fencing_is_retried_after_a_rejected_append() {
     let mut kit = Kit::new();
     kit.beat(join("m1", &["a"])).unwrap();
     kit.now += 45_000;

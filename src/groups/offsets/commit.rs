@@ -74,7 +74,7 @@ impl Groups {
     }
 
     /// Validates the committer. Clients that are not members may commit for a group that does not exist, which creates
-    /// a simple group.
+    /// a simple group. For members, a nonexistent group fails with the error `missing`.
     fn validate_commit(
         &self,
         state: &State,
@@ -123,7 +123,7 @@ impl Groups {
         out: &mut Decision,
         record: impl Fn(OffsetCommitKey, Option<OffsetCommitValue>) -> Record,
     ) -> Result<Vec<RejectedOffset>, ErrorCode> {
-        const PER_RECORD: usize = 64; // An upper bound for everything but strings.
+        const PER_RECORD: usize = 64; // An upper bound on a record's size in bytes, excluding its strings.
         let (mut rejected, mut bytes, mut longest) = (Vec::new(), 0, group.len());
         out.records.reserve_exact(topics.iter().map(|topic| topic.partitions.len()).sum());
         for (at, topic) in topics.into_iter().enumerate() {

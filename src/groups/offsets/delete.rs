@@ -8,8 +8,8 @@ use crate::records::OffsetCommitKey;
 use crate::{Decision, Group, Groups, OffsetDelete, Record, State, TopicErrors};
 
 impl Groups {
-    /// Deletes offsets of topics that the group does not subscribe to. If subscriptions cannot be decoded, the group
-    /// must have no members.
+    /// Deletes offsets of topics that the group does not subscribe to. A classic group whose protocol type is not
+    /// `consumer` must be empty.
     pub(crate) fn offset_delete(
         &self,
         state: &State,

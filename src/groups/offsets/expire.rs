@@ -20,7 +20,8 @@ enum ExpirationBase {
 }
 
 impl Groups {
-    /// Deletes expired offsets, and groups without members and offsets (`GroupCoordinatorShard.cleanupGroupMetadata`).
+    /// Deletes expired offsets, and groups with neither members nor offsets
+    /// (`GroupCoordinatorShard.cleanupGroupMetadata`).
     pub(crate) fn expire(&mut self, state: &State, now: Timestamp, out: &mut Decision) {
         for (id, group) in &state.groups {
             if self.expire_offsets(state, now, id, group, out) && self.is_empty(id, group) {

@@ -21,7 +21,7 @@ schema! {
         group_id: String, 0-0;
     }
 
-    /// The topics of a consumer group, before 4.1.
+    /// The topics of a consumer group, before Kafka 4.1.
     message ConsumerGroupPartitionMetadataValue key 4, versions 0-0, flexible 0+ {
         topics: Vec<TopicMetadata>, 0+;
     }
@@ -65,7 +65,7 @@ schema! {
         supported_protocols: Vec<ClassicProtocol>, 0+;
     }
 
-    /// A protocol of such a member.
+    /// One protocol that a classic member supports.
     struct ClassicProtocol {
         name: String, 0+;
         metadata: Bytes, 0+;

@@ -48,7 +48,7 @@ fn the_second_join_of_a_java_client_has_no_reason_of_its_own() {
 }
 
 #[test]
-fn a_new_coordinator_says_that_it_does_not_know_what_was_before() {
+fn a_new_coordinator_reports_that_earlier_events_are_unknown() {
     let mut next = take_over(&stable(&["a"]), Settings::default());
     next.event("", Event::Loaded);
     expect![[r#"

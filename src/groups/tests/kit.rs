@@ -1,4 +1,4 @@
-//! A coordinator and its clients in a few lines.
+//! Test helpers that set up a coordinator and send it client requests.
 
 use bytes::Bytes;
 use machine::transcript::Transcript;
@@ -147,7 +147,7 @@ pub(super) fn stable(names: &[&str]) -> Script {
     script
 }
 
-/// Lets all members sync, each with its own name as its assignment.
+/// Sends SyncGroup for all members, each with its own name as its assignment.
 pub(super) fn assigned(script: &mut Script, names: &[&str], generation: i32) {
     let all: Vec<_> = names.iter().map(|name| (*name, *name)).collect();
     for (client, name) in (1..).zip(names) {

@@ -1,5 +1,6 @@
-//! Random requests, timeouts and failures in any order. Each request gets one response and not before the commit, a
-//! partition has one owner per generation, generations only grow, and replaying the records restores the state.
+//! Random requests, timeouts and failures in any order. Each request gets exactly one response, never before the
+//! commit, a partition has one owner per generation, generations only grow, and replaying the records restores the
+//! state.
 
 use std::collections::BTreeMap;
 
@@ -71,13 +72,13 @@ enum Action {
         group: usize,
         clients: usize,
     },
-    /// The high watermark advances by so many records.
+    /// The high watermark advances by this many records.
     Replicate(i64),
     /// The leadership moves to another broker and back.
     Move,
     /// The log rejects the next appends.
     Reject(u8),
-    /// The wall clock jumps by so many milliseconds.
+    /// The wall clock jumps by this many milliseconds.
     Clock(i64),
 }
 
@@ -121,7 +122,7 @@ struct Client {
     group_members: Vec<String>,
 }
 
-/// A request without a response.
+/// A request that is waiting for its response.
 #[derive(Clone, Debug)]
 struct Pending {
     group: usize,
@@ -135,9 +136,9 @@ struct Pending {
 struct World {
     shard: Shard<Groups>,
     now: i64,
-    /// The difference of the wall clock to the steady one, in milliseconds.
+    /// The offset of the wall clock from the steady clock, in milliseconds.
     wall: i64,
-    /// The number of next appends that the log rejects.
+    /// The number of upcoming appends that the log rejects.
     rejects: u8,
     /// The offset after the last record about the members of each group.
     members: BTreeMap<String, Offset>,
@@ -193,7 +194,7 @@ impl World {
     }
 
     fn event(&mut self, event: Event) {
-        // Expired groups have had no members for long.
+        // Expiration deletes only empty groups, so no member's response has to wait for its records.
         let concerns_members = !matches!(event, Event::Expire);
         let clocks = Clocks { steady: Timestamp(self.now), wall: Timestamp(self.now + self.wall) };
         let Output { append, effects } = self.shard.on_event(clocks, event);

@@ -1,6 +1,6 @@
 //! Checks every schema against the JSON schemas in Kafka's jars.
 //!
-//! Runs if `OTTLA_KAFKA_LIBS` is set to the directory of the jars. Elsewhere the golden bytes have to suffice.
+//! Runs if `OTTLA_KAFKA_LIBS` is set to the directory of the jars. Otherwise only `golden.rs` checks the formats.
 
 use std::collections::BTreeMap;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! SyncGroup and Heartbeat, and the sessions that end without them.
+//! SyncGroup and Heartbeat, and the removal of members that do not send them in time.
 
 use expect_test::expect;
 

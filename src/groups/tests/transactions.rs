@@ -189,7 +189,7 @@ fn a_new_coordinator_returns_offsets_before_they_are_committed_again() {
     let mut next = take_over(&first, Settings::default());
     next.shard = next.shard.with_uncommitted(Offset(99), uncommitted);
     next.commit = false;
-    // Below the minimum ISR they stay uncommitted, but consumers have to start.
+    // Below the minimum ISR the loaded records stay uncommitted, but consumers must still be able to start.
     fetch(&mut next, stable_fetch());
     assert!(next.text().contains("offset: 5"));
 }
@@ -205,7 +205,8 @@ fn a_fetch_of_stable_offsets_waits_until_pending_ones_are_replicated() {
     let check = TransactionCheck::Ongoing;
     let commit = TxnOffsetCommit { group, producer: producer(1), member, instance, generation, topics, check };
     assert_eq!(send(Request::TxnOffsetCommit(commit)), []);
-    // Otherwise the next member of the group would start at the old offset, and the commit would follow.
+    // The fetch must wait. Otherwise the partition's next owner would start at the old offset, and reprocess records
+    // whose transaction then commits.
     let topic = FetchTopic { name: "t".into(), id: model::Uuid::ZERO, partitions: vec![PartitionIndex(0)] };
     let fetch = OffsetFetch { topics: Some(vec![topic]), ..stable_fetch() };
     assert_eq!(send(Request::OffsetFetch(fetch.clone())), []);

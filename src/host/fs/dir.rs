@@ -28,7 +28,7 @@ pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     Ok(())
 }
 
-/// Creates one directory in an existing one; false if it exists already.
+/// Creates a directory whose parent exists. Returns false if the directory already exists.
 pub fn create_dir(path: impl AsRef<Path>) -> io::Result<bool> {
     let path = path.as_ref();
     match std::fs::create_dir(path) {

@@ -15,7 +15,7 @@ use super::{Change, record, since_epoch, with_path};
 /// Maximum number of buffers per system call (`IOV_MAX`).
 const MAX_SLICES: usize = 1024;
 
-/// An open file. All calls take a position and `&self`, and may block on the disk.
+/// An open file. Reads and writes take a position and `&self`, and may block on the disk.
 #[derive(Debug)]
 pub struct File(std::fs::File);
 
@@ -172,8 +172,8 @@ impl File {
         }
     }
 
-    /// Reads cached bytes at a position; `None` if that would block on the disk. Where the file system does not support
-    /// this, reads as [`File::read_at`] does.
+    /// Reads from the page cache at a position. Returns the number of bytes read, or `None` if the read would block on
+    /// the disk. Where the file system does not support this, reads as [`File::read_at`] does.
     pub fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
         loop {
             let mut slices = [IoSliceMut::new(buffer)];

@@ -5,14 +5,13 @@
 //!
 //! The model is a journaling file system with data outside of the journal, as ext4 (`data=ordered`) and xfs are:
 //!
-//! - Creations, removals, renames and truncations are journaled: a cut leaves those up to some point in time, at least
-//!   up to the last one that a sync covers. No later one is durable without the earlier ones; both file systems have a
-//!   single journal.
+//! - Creations, removals, renames and truncations are journaled: a cut preserves a prefix of them, which includes all
+//!   that a sync covers. None is durable unless all earlier ones are, because both file systems have a single journal.
 //! - Data that was not synced is present or missing page by page. A file may end anywhere between its old and its new
 //!   length, with zeros where pages are missing. Its length is journaled too: a file is never extended by a write that
-//!   is younger than a lost journal entry.
-//! - POSIX promises a created name only after its directory was synced. If the test asks for it ([`Names::Posix`]),
-//!   such a name may also be missing although later changes are present.
+//!   came after a lost journal entry.
+//! - POSIX guarantees that a new name is durable only after its directory was synced. If the test asks for it
+//!   ([`Names::Posix`]), such a name may also be missing although later changes are present.
 
 mod content;
 
@@ -28,7 +27,7 @@ use content::{Data, Dice, Node};
 /// The recorders of all tests in this process.
 static DISKS: Mutex<Vec<Weak<Disk>>> = Mutex::new(Vec::new());
 
-/// The newly created names that survive a power cut.
+/// The rule for which newly created file names survive a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Names {
     /// All names created up to some point in time, as with the journals of ext4 and xfs.
@@ -103,7 +102,7 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Cuts the power before the `nth` change from now; later changes are not recorded.
+    /// Cuts the power after `nth` more changes; later changes are not recorded.
     pub fn cut_in(&self, nth: u64) {
         let mut state = locked(&self.state);
         state.cut_at = Some(state.changes + nth);
@@ -167,7 +166,7 @@ impl State {
         self.journal.push(entry);
     }
 
-    /// Returns the directory and name of a path; `None` outside of the root.
+    /// Returns the parent directory's node and the file name of a path; `None` outside of the root.
     fn place(&self, root: &Path, path: &Path) -> Option<(usize, String)> {
         let mut names: Vec<String> = Vec::new();
         for part in path.strip_prefix(root).ok()?.components() {

@@ -53,13 +53,13 @@ impl Stream {
         self.inner.local_addr().map(canonical)
     }
 
-    /// Returns the stream for a library that implements a protocol on it, such as HTTP.
+    /// Converts the stream to tokio's I/O traits, for use by a protocol library such as an HTTP server.
     pub fn into_io(self) -> impl AsyncRead + AsyncWrite + Send + Unpin + 'static {
         self.inner
     }
 
     /// Splits the stream into its two directions, for two tasks. The socket closes when both are dropped; dropping the
-    /// writing half already sends the end of the stream.
+    /// writing half alone sends the end of the stream.
     pub fn split(self) -> (ReadHalf, WriteHalf) {
         let (read, write) = self.inner.into_split();
         (ReadHalf { inner: read }, WriteHalf { inner: write })
@@ -109,8 +109,8 @@ pub struct WriteHalf {
 
 impl WriteHalf {
     /// Writes some of the bytes (at most 1,024 slices), as many as the socket accepts at once; returns how many. `more`
-    /// announces that other bytes follow at once, so that a small piece is not sent as a packet of its own.
-    /// Cancel-safe: a cancelled call has written nothing.
+    /// signals that more bytes follow immediately (`MSG_MORE`), so that a small write is not sent as a packet of its
+    /// own. Cancel-safe: a cancelled call has written nothing.
     pub async fn write_vectored(&self, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
         let flags = if more { SendFlags::NOSIGNAL | SendFlags::MORE } else { SendFlags::NOSIGNAL };
         let socket: &TcpStream = self.inner.as_ref();
@@ -124,8 +124,8 @@ impl WriteHalf {
     }
 
     /// Sends some of `len` bytes of a file from `offset`, without a copy in user space; returns how many, and 0 only
-    /// when the file ends at `offset` or `len` is 0. `None` if the system does not support this for the file: read the
-    /// bytes, and write them. Cancel-safe.
+    /// when the file ends at `offset` or `len` is 0. `None` if the system does not support this for the file: the
+    /// caller must then fall back to reading and writing. Cancel-safe.
     pub async fn send_file(&self, file: &File, offset: u64, len: u64) -> io::Result<Option<u64>> {
         if len == 0 {
             return Ok(Some(0));

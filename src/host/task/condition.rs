@@ -9,7 +9,7 @@ use crate::clock::Instant;
 /// missed. Use `Notify::notify_waiters` if several tasks may wait.
 pub async fn wait_for<T>(changed: &Notify, mut check: impl FnMut() -> Option<T>) -> T {
     loop {
-        // Created before the check: it completes for any notification from now on.
+        // Create the future before the check, so that it catches notifications sent during the check.
         let notified = changed.notified();
         if let Some(found) = check() {
             return found;
@@ -40,7 +40,7 @@ mod tests {
         let mut checks = 0;
         let found = wait_for(&changed, || {
             checks += 1;
-            // The change arrives just after this check has looked.
+            // The change arrives after the check has read the state, but before the wait starts.
             changed.notify_waiters();
             (checks == 2).then_some("found")
         });

@@ -31,17 +31,17 @@ impl<T: 'static> JoinSet<T> {
         self.0.spawn(system::inherit(future))
     }
 
-    /// Returns the number of tasks whose results were not taken.
+    /// Returns the number of tasks that have not been joined yet.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Returns true if the results of all tasks were taken.
+    /// Returns true if all tasks have been joined.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Waits for the next result; `None` if the set is empty. A call that is cancelled loses no result.
+    /// Waits for the next result; `None` if the set is empty. Cancel-safe.
     pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
         self.0.join_next().await
     }

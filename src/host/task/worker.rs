@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 use super::{Essential, JoinHandle, restart_on_panic, spawn, timeout};
 
-/// A background task. Dropping it signals the stop too, but does not wait for the task's end.
+/// A background task. Dropping the handle signals the task to stop, but does not wait for it to exit.
 #[derive(Debug)]
 pub struct Worker {
     name: &'static str,
@@ -44,12 +44,12 @@ impl Worker {
         Self { name, task: spawn(work(StopSignal(stop))), _running: running }
     }
 
-    /// Stops the task after the work in progress, and waits for its end.
+    /// Stops the task after the work in progress, and waits for it to exit.
     pub async fn stop(self) {
         Self::stop_all([self]).await;
     }
 
-    /// Stops several tasks at the same time, and waits for the end of all.
+    /// Stops several tasks at the same time, and waits for all of them to exit.
     pub async fn stop_all(workers: impl IntoIterator<Item = Self>) {
         let stopping: Vec<_> = workers.into_iter().map(|worker| (worker.name, worker.task)).collect();
         for (name, task) in stopping {
@@ -79,7 +79,7 @@ impl StopSignal {
         while running.changed().await.is_ok() {}
     }
 
-    /// Pauses between two rounds of work. Returns false as soon as the stop is signalled.
+    /// Sleeps between two rounds of work. Returns true after `time`, or false as soon as the worker is asked to stop.
     pub async fn sleep(&self, time: Duration) -> bool {
         timeout(time, self.wait()).await.is_err()
     }

@@ -12,7 +12,7 @@ use crate::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Acls {
     records: Map<Uuid, Arc<AccessControlEntryRecord>>,
-    /// The same ACLs in the order of [`Acl`]. The log may have the same ACL with several ids.
+    /// The same ACLs in the order of [`Acl`]. The log may contain the same ACL under several ids.
     sorted: Map<(Acl, Uuid), ()>,
 }
 
@@ -27,7 +27,7 @@ impl Acls {
         self.sorted.keys().map(|(acl, id)| (acl, *id))
     }
 
-    /// Returns the ACLs that are not less than `first`, in their order.
+    /// Returns the ACLs that sort at or after `first`, in ascending order.
     pub fn starting_at(&self, first: Acl) -> impl Iterator<Item = &Acl> {
         self.sorted.range((first, Uuid::ZERO)..).map(|((acl, _), ())| acl)
     }

@@ -8,8 +8,8 @@ use super::Image;
 use crate::records::*;
 
 impl Image {
-    /// Returns true if the broker is registered, and neither fenced nor in controlled shutdown. It may lead partitions
-    /// and join an ISR then.
+    /// Returns true if the broker is registered, and neither fenced nor in controlled shutdown. Only active brokers may
+    /// lead partitions or join an ISR.
     pub fn is_active(&self, broker: NodeId) -> bool {
         self.brokers.get(&broker).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
     }

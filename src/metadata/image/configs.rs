@@ -56,7 +56,8 @@ impl ConfigResource {
     }
 }
 
-/// The entity of a client quota: names by type. `None` is the default of the type.
+/// The entity of a client quota: maps each entity type (`user`, `client-id`, `ip`) to a name. `None` stands for the
+/// default entity of that type.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
 impl Image {

@@ -32,15 +32,16 @@ pub struct Partition {
     pub adding_replicas: Vec<NodeId>,
     /// The eligible leader replicas: outside the ISR, but with all committed records (KIP-966).
     pub elr: Vec<NodeId>,
-    /// The last known eligible leader replicas, while there are none.
+    /// The last known leader while the partition is leaderless (`lastKnownElr`). It is elected as a last resort if both
+    /// the ISR and the ELR are empty.
     pub last_known_elr: Vec<NodeId>,
     /// The leader, or [`NodeId::NONE`].
     pub leader: NodeId,
     /// True while the leader recovers from an unclean election (KIP-704).
     pub recovering: bool,
-    /// Increases with each election.
+    /// The leader epoch, bumped by every change that sets the leader, even to the same broker.
     pub leader_epoch: LeaderEpoch,
-    /// Increases with each change.
+    /// The partition epoch, bumped by every change.
     pub partition_epoch: PartitionEpoch,
 }
 
@@ -177,7 +178,7 @@ impl Partition {
         self.leader == self.replicas.first().copied().unwrap_or(NodeId::NONE)
     }
 
-    /// Returns true if there are eligible leader replicas, or last known ones.
+    /// Returns true if `elr` or `last_known_elr` is not empty.
     pub fn has_elr(&self) -> bool {
         !self.elr.is_empty() || !self.last_known_elr.is_empty()
     }

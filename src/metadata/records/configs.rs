@@ -18,7 +18,7 @@ schema! {
         value: f64, 0+;
         remove: bool, 0+;
     }
-    /// One type and name of a quota entity. A null name is the default of its type.
+    /// One type and name of a quota entity. A null name stands for the default entity of that type.
     struct EntityData {
         entity_type: String, 0+;
         entity_name: Option<String>, 0+;

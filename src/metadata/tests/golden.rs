@@ -55,7 +55,7 @@ fn partition() -> PartitionRecord {
     }
 }
 
-/// Returns records with their bytes, and the metadata version at which Kafka encodes them so.
+/// Returns the samples: a metadata version, a record, and Kafka's encoding of the record at that version, in hex.
 fn samples() -> Vec<(i16, Record, &'static str)> {
     let unfenced = BrokerRegistrationChangeRecord {
         broker_id: NodeId(1),

@@ -29,7 +29,7 @@ impl Log {
         self.history.end_batch(Timestamp(self.time));
     }
 
-    /// Returns the changes of the last batches, the oldest first.
+    /// Returns the last `count` changes, oldest first.
     fn last(&self, count: usize) -> String {
         let last: Vec<_> = self.history.latest().take(count).map(|change| text(change)).collect();
         last.into_iter().rev().collect()

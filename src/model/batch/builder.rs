@@ -26,7 +26,7 @@ pub struct BatchSettings {
     pub producer_epoch: ProducerEpoch,
     /// The first record's sequence number, or -1.
     pub base_sequence: Sequence,
-    /// True if it belongs to a transaction.
+    /// True if the batch belongs to a transaction.
     pub is_transactional: bool,
     /// True if its records are control records.
     pub is_control: bool,
@@ -64,7 +64,7 @@ const INITIAL_CAPACITY: usize = 256;
 const BUFFERED_BYTES: usize = 16 * 1024;
 
 /// Builds one batch: call [`BatchBuilder::append`] for each record, then [`BatchBuilder::build`]. Records are
-/// compressed as they are appended, so it holds little more than the size of the batch.
+/// compressed as they are appended, so the builder uses little more memory than the finished batch.
 pub struct BatchBuilder {
     settings: BatchSettings,
     /// Records waiting to be compressed. Without compression: space for the header, followed by all records.
@@ -127,7 +127,7 @@ impl BatchBuilder {
         self.compress(BUFFERED_BYTES);
     }
 
-    /// Compresses the buffered records if they have at least `min_bytes`.
+    /// Compresses the buffered records if they total at least `min_bytes`.
     fn compress(&mut self, min_bytes: usize) {
         if self.records.len() < min_bytes {
             return;
@@ -140,7 +140,7 @@ impl BatchBuilder {
         }
     }
 
-    /// Writes length, attributes, timestamp and offset of a record whose remaining fields have `body` bytes.
+    /// Writes length, attributes, timestamp and offset of a record whose remaining fields take `body` bytes.
     fn begin(&mut self, offset_delta: i32, timestamp: Timestamp, body: usize) {
         if self.count == 0 && self.settings.delete_horizon.is_none() {
             self.base_timestamp = timestamp;

@@ -100,8 +100,8 @@ pub fn decompress(codec: Compression, bytes: &[u8], limit: usize) -> Result<Vec<
     Ok(out)
 }
 
-/// Returns a reader of the decompressed `bytes`. Memory use is bounded by the codec's window, whatever sizes the input
-/// declares.
+/// Returns a reader of the decompressed `bytes`. Memory use is bounded by the codec's window or block size. A snappy
+/// block is held whole, at up to 22 times its compressed size.
 pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn Read + 'a>, BatchError> {
     Ok(match codec {
         Compression::None => Box::new(bytes),

@@ -1,4 +1,4 @@
-//! Control records, which consumers do not see: transaction markers, and those of the metadata quorum
+//! Control records, which consumers do not see: transaction markers, and KRaft's control records
 //! (`ControlRecordType`).
 
 use super::{Batch, BatchBuilder, BatchError, BatchSettings, Record, payload};
@@ -91,7 +91,7 @@ pub struct EndTransactionMarker {
 impl EndTransactionMarker {
     /// Returns the marker in a control batch, which is its first record; `None` for an empty batch and for other types.
     pub fn of(batch: &Batch<'_>) -> Result<Option<Self>, BatchError> {
-        // Decompression limit, far above the size of any control batch (a marker has about 20 bytes).
+        // Decompression limit, far above the size of any control batch (a marker is about 20 bytes).
         const LIMIT: usize = 1 << 20;
         if batch.count() == 0 {
             return Ok(None);

@@ -11,7 +11,7 @@ const BASE_TIMESTAMP_AT: usize = 27;
 const COUNT_AT: usize = 57;
 
 /// Returns the header of `batch` after all its records were removed: offsets, epochs, sequence numbers and the largest
-/// timestamp stay.
+/// timestamp are preserved.
 pub fn empty_batch_header(batch: &Batch<'_>) -> [u8; HEADER_LENGTH] {
     let mut header = [0; HEADER_LENGTH];
     header.copy_from_slice(&batch.bytes()[..HEADER_LENGTH]);

@@ -4,7 +4,7 @@ use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp}
 
 /// Length of the header in bytes.
 pub const HEADER_LENGTH: usize = 61;
-/// Bytes of base offset and length field, which the length does not include.
+/// Size in bytes of the base offset and length fields, which a batch's length field does not count.
 pub const LOG_OVERHEAD: usize = 12;
 /// Position of the partition leader epoch, four bytes. It and the base offset are not covered by the CRC.
 pub const LEADER_EPOCH_AT: usize = 12;
@@ -172,7 +172,7 @@ impl<'a> Batch<'a> {
         if self.attributes() & 0x08 == 0 { TimestampType::CreateTime } else { TimestampType::LogAppendTime }
     }
 
-    /// Returns whether it belongs to a transaction.
+    /// Returns whether the batch belongs to a transaction.
     pub fn is_transactional(&self) -> bool {
         self.attributes() & 0x10 != 0
     }
@@ -187,8 +187,8 @@ impl<'a> Batch<'a> {
         self.attributes() & 0x40 != 0
     }
 
-    /// Returns the time until which its tombstones and transaction markers are kept; `None` until the first compaction
-    /// of the batch (KIP-534).
+    /// Returns the time until which its tombstones and transaction markers are kept; `None` unless compaction has set
+    /// it (KIP-534).
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         self.has_delete_horizon().then(|| self.base_timestamp())
     }

@@ -121,7 +121,7 @@ fn visit_stream(
     if stream.at_end()? { Ok(()) } else { Err(TRAILING_BYTES) }
 }
 
-/// Reads a record that is not completely in the window.
+/// Reads a record that is not completely in the stream's buffer.
 fn read_partial_from_stream(stream: &mut Stream<'_>, length: usize) -> Result<PartialRecord, BatchError> {
     let end = stream.position() + length as u64;
     stream.u8()?;

@@ -1,5 +1,5 @@
 //! Decompresses exactly the lz4 frames that Apache Kafka's decoder reads (`Lz4BlockInputStream`): a batch that Java
-//! consumers cannot read would stop them for ever. So blocks must be independent and the end mark present, and bytes
+//! consumers cannot read would block them forever. So blocks must be independent and the end mark present, and bytes
 //! after it are ignored.
 
 use std::hash::Hasher;

@@ -5,7 +5,7 @@ use super::{HEADER_LENGTH, LEADER_EPOCH_AT, TimestampType, crc32c};
 use crate::{LeaderEpoch, Offset, Timestamp};
 
 /// Sets the base offset and the leader epoch, which the CRC does not cover, in the batch at the start of `batch`. Does
-/// nothing if that is shorter than a header.
+/// nothing if `batch` is shorter than a header.
 pub fn patch_base_offset_and_epoch(batch: &mut [u8], base_offset: Offset, epoch: LeaderEpoch) {
     if batch.len() >= HEADER_LENGTH {
         batch[..8].copy_from_slice(&base_offset.0.to_be_bytes());

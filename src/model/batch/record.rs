@@ -136,7 +136,7 @@ impl Payload<'_> {
 /// Iterator over the records of a [`Payload`].
 #[derive(Clone, Debug)]
 pub struct Records<'a> {
-    /// Number of records left; `None` once it has ended.
+    /// Number of records left; `None` once iteration has ended.
     left: Option<i32>,
     cursor: Cursor<'a>,
 }

@@ -1,4 +1,5 @@
-//! Reads record fields from a decompressor through a fixed window, up to a limit.
+//! Reads record fields from a decompressor through a fixed-size buffer (the window), and limits the total decompressed
+//! size.
 
 use std::io::Read;
 
@@ -13,7 +14,7 @@ pub(super) struct Stream<'a> {
     window: Box<[u8]>,
     at: usize,
     filled: usize,
-    /// Bytes before the window.
+    /// The number of decompressed bytes that precede the window's contents.
     before: u64,
     limit: usize,
 }

@@ -48,8 +48,8 @@ fn batch_of(compression: Compression, values: &[&[u8]]) -> Vec<u8> {
 const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
-/// Returns a configuration with this number of cases and no file of failed ones: it would be created outside of the
-/// crate.
+/// Returns a proptest configuration with this number of cases. Failures are not persisted, because the file would be
+/// created outside the crate.
 fn cases(cases: u32) -> proptest::test_runner::Config {
     proptest::test_runner::Config { cases, failure_persistence: None, ..Default::default() }
 }

@@ -7,7 +7,7 @@ const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 const HEADER: usize = 16;
 /// Uncompressed bytes in a block (`SnappyOutputStream.DEFAULT_BLOCK_SIZE`).
 const BLOCK: usize = 32 * 1024;
-/// Maximum expansion of a compressed byte: three bytes copy at most 64.
+/// Snappy's maximum expansion ratio: a three-byte copy instruction produces at most 64 bytes.
 const EXPANSION: usize = 22;
 
 /// Compresses the bytes written to it, block by block.

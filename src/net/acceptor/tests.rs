@@ -1,4 +1,4 @@
-//! Handshakes and transports, on a listener whose connections are scrambled.
+//! Handshakes and transports, on a listener that uses the `Scrambled` test transport in place of TLS.
 
 use std::net::Ipv4Addr;
 
@@ -108,7 +108,7 @@ async fn silent_clients_cannot_keep_others_out() {
     let mut honest = server.client(&[HELLO]).await;
     send(&mut honest, b"hello").await;
     assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
-    // The last three of the silent clients take the same place one after the other, for a second each.
+    // The last three silent clients occupy the remaining handshake slot in turn, for a second each.
     assert!((3_000..4_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
 }
 
@@ -128,7 +128,7 @@ async fn file_chunks_arrive_unchanged_where_files_cannot_be_sent_directly() {
     let mut client = server.client(&[HELLO]).await;
     send(&mut client, b"").await;
     assert!(receive(&mut client, 100).await == expected[..100]);
-    // The rest waits for this client, while others are served.
+    // Other clients are served while this client leaves the rest of its response unread.
     let mut other = server.client(&[HELLO]).await;
     send(&mut other, &content[..200_000]).await;
     assert!(receive(&mut other, 200_004).await[4..] == content[..200_000]);

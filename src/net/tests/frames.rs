@@ -114,8 +114,7 @@ fn a_client_that_never_stops_sending_gets_its_response() {
     let mut client = std::net::TcpStream::connect(setup.addresses[0]).unwrap();
     client.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
     let mut sending = client.try_clone().unwrap();
-    // More consecutive reads than the runtime's budget for one task allows, whichever of them is the last one of its
-    // turn.
+    // Send enough frames to exhaust the reader task's cooperative budget, at different points in the read loop.
     let sender = std::thread::spawn(move || {
         let frame = request(WORK, &[7; 70_000]);
         (0..300).try_for_each(|_| sending.write_all(&frame))?;

@@ -36,7 +36,7 @@ async fn an_announced_length_reserves_no_memory() {
     assert!(setup.client().await.echo(&vec![7; 3 << 20]).await);
 }
 
-// Not in paused time, which advances while the kernel transfers bytes.
+// Uses real time: Tokio's paused clock would jump ahead while the kernel transfers bytes.
 #[tokio::test]
 async fn slow_incomplete_frames_do_not_starve_other_clients() {
     let setup = serve(Limits { queued_max_request_bytes: 16 << 20, frame_grace_ms: 100, ..Limits::default() });

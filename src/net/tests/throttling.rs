@@ -39,7 +39,7 @@ async fn requests_are_read_again_after_the_throttle_time() {
 async fn earlier_requests_are_answered_while_muted() {
     let setup = serve(Limits::default());
     let mut client = setup.client().await;
-    // One write: all of them have been read when the connection is muted, and a part of another request.
+    // A single write, so that the server has read all three requests by the time it mutes the connection.
     let requests = [request(THROTTLE, &[LONG]), request(LATER, &[1]), request(ECHO, b"a")[..6].to_vec()];
     client.raw(&requests.concat()).await;
     assert!(client.response().await.is_some());

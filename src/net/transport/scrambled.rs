@@ -1,4 +1,4 @@
-//! A transport for tests that behaves as one with encryption: every byte on the wire is changed, received bytes are
+//! A transport for tests that mimics encryption: every byte on the wire is changed, received bytes are
 //! buffered, files cannot be sent directly, and a connection begins with a handshake that depends on the client.
 
 use std::io::{self, ErrorKind, IoSlice};

@@ -51,7 +51,7 @@ pub(crate) fn check_batches(
 }
 
 impl MetadataStateMachine {
-    /// Returns the log end offset and epoch, with uncommitted records.
+    /// Returns the log end offset and epoch, including uncommitted records.
     pub(crate) fn log_end(&self) -> OffsetAndEpoch {
         let end = self.log.end();
         // A log that is empty after a snapshot has no last epoch, so use the applied position.
@@ -62,12 +62,12 @@ impl MetadataStateMachine {
         }
     }
 
-    /// Appends checked batches, which may be uncommitted.
+    /// Appends batches that have passed [`check_batches`]. They may be uncommitted.
     pub(crate) fn append_uncommitted(&self, batches: &Bytes) -> Result<(), StateMachineError> {
         self.append_to_log(batches)
     }
 
-    /// Applies the whole batches before `upto`, which is committed. Returns true if there were any.
+    /// Applies the whole batches below `upto`, the leader's high watermark. Returns true if there were any.
     pub(crate) fn commit_upto(&mut self, upto: Offset) -> Result<bool, StateMachineError> {
         let before = self.mark.position;
         let upto = upto.min(self.log.end());

@@ -161,7 +161,7 @@ impl Fetcher {
         let received = incoming.download.received().saturating_add(chunk.bytes.len() as u64);
         let fits = incoming.size.is_none_or(|size| size == chunk.size) && received <= chunk.size;
         if !fits || chunk.bytes.is_empty() || chunk.bytes.len() > self.snapshot_max_bytes {
-            // The chunks before may be corrupt, too: start over.
+            // Earlier chunks may be corrupt too, so the download starts over.
             return Err(ApplyError::BadResponse(format!(
                 "invalid chunk of {} bytes at {} of snapshot {} of {} bytes",
                 chunk.bytes.len(),

@@ -56,7 +56,7 @@ impl LogReplica {
         &self.state_machine
     }
 
-    /// Returns the log end offset and epoch, with uncommitted records.
+    /// Returns the log end offset and epoch, including uncommitted records.
     pub(super) fn log_end(&self) -> OffsetAndEpoch {
         self.state_machine.lock().log_end()
     }
@@ -183,7 +183,7 @@ impl LogReplica {
 fn diverged(state_machine: &MetadataStateMachine, at: Offset) -> String {
     format!(
         "the controllers' metadata log diverges at offset {at}, but everything before {applied} was committed here: \
-         their log was lost, or this is not their directory; remove {dir} to fetch everything from them",
+         their log was lost, or this directory belongs to another cluster; remove {dir} to fetch the log again",
         applied = state_machine.mark().position.end,
         dir = state_machine.dir().display()
     )

@@ -1,4 +1,4 @@
-//! The election timer, with pre-votes. openraft counts the votes, and stores this voter's own.
+//! The election timer, with pre-votes. openraft counts the votes, and persists this voter's vote.
 //!
 //! A voter asks for pre-votes before it starts a term (KIP-996), so that a voter that was isolated for a while does not
 //! depose the leader when it returns.
@@ -120,7 +120,8 @@ impl ElectionTimer {
         slot * turn as u64 + host::random::below(slot / 2 + 1)
     }
 
-    /// Grants or denies a pre-vote. Granted if this voter has no leader, and the candidate's log is at least as long.
+    /// Grants or denies a pre-vote. Granted if this voter has no leader, and the candidate's log is at least as up to
+    /// date as its own.
     pub(crate) fn grant_pre_vote(&self, raft: &Raft, other: NodeId, term: u64, last: Option<LogId>) -> bool {
         let now = clock::monotonic();
         let leader = raft.server_metrics().borrow().current_leader.map(node_id);

@@ -1,8 +1,8 @@
-//! The leader's heartbeats. They use a connection of their own, so that no transfer delays them, and carry the
-//! committed index to voters that missed it.
+//! The leader's heartbeats. They use a connection of their own, so that large transfers do not delay them, and carry
+//! the commit index to voters that missed it.
 //!
 //! A heartbeat is an empty AppendEntries that openraft handles on both sides. So a leader whose disk hangs sends none,
-//! and the others elect one that can write.
+//! and the other voters elect a leader that can write.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,7 +29,7 @@ impl Heartbeats {
         Self { peers, journal, resigned: AtomicBool::new(false) }
     }
 
-    /// Stops the heartbeats, so that the others may vote for a new leader.
+    /// Stops the heartbeats, so that the other voters may vote for a new leader.
     pub(crate) fn resign(&self) {
         self.resigned.store(true, Ordering::Relaxed);
     }

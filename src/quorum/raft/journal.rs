@@ -27,7 +27,7 @@ pub(crate) struct StoredEntry {
     pub(crate) result: ApplyResult,
 }
 
-/// The entries after a known base. Reads come from memory.
+/// The Raft entries after the base, which is the last purged entry. Reads come from memory.
 pub(crate) struct Journal {
     files: Mutex<Files>,
     /// Set if this is the only voter. With other voters even an entry without records must be on disk.
@@ -148,7 +148,7 @@ impl Journal {
         self.memory.read().end()
     }
 
-    /// Returns entries in order, of at most `limit` bytes but at least one.
+    /// Returns the entries in `range`, up to `limit` bytes in total. The first entry is returned whatever its size.
     pub(crate) fn read(&self, range: impl RangeBounds<u64>, limit: usize) -> Vec<Entry> {
         let memory = self.memory.read();
         let mut size = 0;
@@ -174,7 +174,8 @@ impl Journal {
         }
     }
 
-    /// Returns the highest index that may be purged if the last `count` entries and `bytes` are to stay.
+    /// Returns the highest index that may be purged to shrink the journal to at most `count` entries and `bytes` bytes;
+    /// `None` if it is already within both limits.
     pub(crate) fn purgeable(&self, count: usize, bytes: usize) -> Option<u64> {
         let memory = self.memory.read();
         if memory.entries.len() <= count && memory.bytes <= bytes {

@@ -3,7 +3,7 @@
 //! With them, controllers in one room notice a lost message within milliseconds, and controllers on three continents
 //! wait long enough for a response.
 
-/// Minimum timeout: a busy machine or a lost packet may delay a response by this time.
+/// Minimum timeout: a busy machine or a lost packet may delay a response this long.
 const MIN_TIMEOUT_MS: u64 = 300;
 /// Minimum rate of a usable link in bytes per millisecond: 256 kbit/s.
 const MIN_RATE: u64 = 32;
@@ -28,7 +28,7 @@ impl Default for LinkStats {
 }
 
 impl LinkStats {
-    /// Returns the round trip of a small message; 0 before the first.
+    /// Returns the round-trip time of a small message; 0 until one has been measured.
     pub(crate) fn round_trip_ms(&self) -> u64 {
         self.round_trip_ms.unwrap_or(0)
     }
@@ -38,7 +38,7 @@ impl LinkStats {
         self.round_trip_ms.map_or(max_ms, |ms| ms.saturating_mul(4).max(MIN_TIMEOUT_MS).min(max_ms))
     }
 
-    /// Returns the size of the next message in bytes.
+    /// Returns the maximum size of the next message in bytes.
     pub(crate) fn message_bytes(&self) -> usize {
         self.message_bytes
     }

@@ -1,8 +1,9 @@
-//! The mark: the id of an entry, and the end of the metadata log after it (as `lastIncludedIndex` of Raft's snapshots).
+//! A mark pairs the id of a Raft entry with the end of the metadata log after that entry (like `lastIncludedIndex` in
+//! Raft's snapshots).
 //!
 //! Entry indexes and record offsets differ. One mark is stored; the offsets of later entries follow from the journal.
-//! While a snapshot is installed there are two marks. While a leader's log is to replace the local one, the mark is
-//! that of the leader's log, see [`crate::foreign_log`].
+//! While a snapshot is being installed there are two marks. While a leader's log is to replace the local one, the mark
+//! is that of the leader's log, see [`crate::foreign_log`].
 
 use std::io;
 use std::path::Path;
@@ -32,12 +33,13 @@ impl Mark {
     }
 }
 
-/// The content of the file: the present mark, and that of a snapshot being installed.
+/// The content of the `raft-mark` file: the mark after which the journal starts (`base`), and the mark of a snapshot
+/// that is being installed (`incoming`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Marks {
     pub(crate) base: Mark,
     pub(crate) incoming: Option<Mark>,
-    /// The local log that the base is to replace.
+    /// The local log, while it is waiting to be replaced by the leader's log that `base` describes.
     pub(crate) replaces: Option<ReplacedLog>,
 }
 

@@ -1,4 +1,4 @@
-//! The messages between voters, and their encoding: versioned and checked.
+//! The messages between voters, and their versioned encoding.
 
 use bytes::Bytes;
 use model::{ClusterId, DirectoryId, NodeId, Uuid};
@@ -8,7 +8,7 @@ use super::{Entry, LogId, Mark, OffsetAndEpoch, Types, Vote, entry};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::transport::Channel;
 
-/// The version of all messages; others are rejected.
+/// The version of the message format. Messages of any other version are rejected.
 const VERSION: u8 = 1;
 
 /// Rejection of another voter's message. The connection that it came on must be closed.
@@ -48,15 +48,15 @@ pub enum MessageError {
 pub(crate) struct Envelope {
     pub(crate) cluster: ClusterId,
     pub(crate) from: NodeId,
-    /// The directory of the sender's metadata log.
+    /// The directory id of the sender's metadata log.
     pub(crate) directory: DirectoryId,
     pub(crate) to: NodeId,
 }
 
-/// The messages. Every request has its response.
+/// A request or response between voters.
 #[derive(Debug)]
 pub(crate) enum Message {
-    /// Asks for a vote without starting a term (KIP-996).
+    /// Asks whether the receiver would grant a vote, without starting a term (KIP-996).
     PreVote {
         term: u64,
         last: Option<LogId>,

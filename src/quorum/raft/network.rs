@@ -19,7 +19,7 @@ use super::transfer::MAX_TRIES;
 use super::{Journal, Message, Peers, Types, Vote, node_id};
 use crate::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
 
-/// Minimum rate at which a voter installs a snapshot, in bytes per millisecond.
+/// The slowest expected rate of installing a snapshot, in bytes per millisecond. Extends the timeout of the last chunk.
 const INSTALL_RATE: u64 = 1024;
 
 type Rpc<E> = RPCError<u64, EmptyNode, RaftError<u64, E>>;
@@ -78,7 +78,8 @@ impl PeerClient {
         });
     }
 
-    /// Sends a snapshot chunk by chunk, continuing at the position that each response reports.
+    /// Sends a snapshot chunk by chunk, continuing at the position that each response reports. Returns the receiver's
+    /// vote, which is higher than `vote` if it knows a newer leader.
     async fn send(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Vote, SendError> {
         let (state_machine, job) = (self.network.state_machine.clone(), snapshot.clone());
         let file = host::task::blocking(move || snapshot_file(&state_machine, &job)).await.map_err(io::Error::other);
@@ -137,7 +138,7 @@ fn snapshot_file(
     host::fs::File::open_read(path).map(Some)
 }
 
-/// Reads at most `max_bytes` from `at` on. Returns true with the last chunk.
+/// Reads at most `max_bytes` from `at` on. Returns the bytes, and true if they are the last chunk.
 fn chunk(file: Option<&host::fs::File>, at: u64, max_bytes: usize) -> io::Result<(Bytes, bool)> {
     let Some(file) = file else { return Ok((Bytes::new(), true)) };
     let rest = file.len()?.checked_sub(at).ok_or(io::ErrorKind::InvalidInput)?;

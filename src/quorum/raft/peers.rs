@@ -35,7 +35,7 @@ struct PeerState {
     leader: LeaderContact,
     /// Voters whose process has ended, and that have not been leader since.
     gone: BTreeSet<NodeId>,
-    /// The voters that voted for this one, with the term.
+    /// A term, and the voters that voted for this node in it.
     granted: (u64, BTreeSet<NodeId>),
     links: BTreeMap<NodeId, LinkStats>,
 }
@@ -56,7 +56,7 @@ struct LeaderContact {
 pub(crate) struct FollowerState {
     /// Send time of the latest request that it responded to.
     pub(crate) at: Instant,
-    /// `at` as wall-clock time, for DescribeQuorum.
+    /// Wall-clock time of its latest response, for DescribeQuorum.
     pub(crate) fetched: Timestamp,
     /// The last time it had the leader's whole log.
     pub(crate) caught_up: Option<Timestamp>,
@@ -157,7 +157,8 @@ impl Peers {
         self.election.spread_ms(self.for_majority(|link| link.round_trip_ms()))
     }
 
-    /// Returns the time needed to reach a majority: the largest `time` among the fastest voters that complete one.
+    /// Returns the time needed to reach a majority: the largest `time` among the fastest peers that form a majority
+    /// together with this voter.
     fn for_majority(&self, time: impl Fn(LinkStats) -> u64) -> u64 {
         let mut times: Vec<u64> = self.others().map(|node| time(self.link(node))).collect();
         times.sort_unstable();
@@ -196,7 +197,7 @@ impl Peers {
         self.election.leader_timeout_ms(self.state.lock().leader.pause_ms)
     }
 
-    /// Records that a voter's process has ended. Returns true if that is new.
+    /// Records that a voter's process has ended. Returns true if that was not known yet.
     pub(crate) fn note_gone(&self, node: NodeId) -> bool {
         self.state.lock().gone.insert(node)
     }
@@ -254,7 +255,8 @@ impl Peers {
         state.granted.1.insert(by);
     }
 
-    /// Records a follower's response to a request that was sent at `at`.
+    /// Records a follower's response to a request that was sent at `at`. `matched` is the last entry that the response
+    /// acknowledges, and `last` was the leader's last entry at that time.
     pub(crate) fn note_response(&self, node: NodeId, at: Instant, matched: Option<LogId>, last: Option<LogId>) {
         let fetched = clock::now();
         let mut state = self.state.lock();

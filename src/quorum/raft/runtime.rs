@@ -1,6 +1,6 @@
 //! openraft's async runtime: tasks, timers and random numbers of `host`, without openraft's message timeouts.
 //!
-//! openraft abandons every message without a response within the heartbeat interval, even large ones. [`super::Peers`]
+//! openraft gives up on messages that get no response within the heartbeat interval, even large ones. [`super::Peers`]
 //! sets the timeout of each message by its size and link instead.
 
 use std::time::Duration;

@@ -18,7 +18,7 @@ use crate::foreign_log;
 use crate::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
 use crate::snapshot_download::SnapshotDownload;
 
-/// Maximum number of elections that a voter may have missed: one a second for eleven days.
+/// How far a message's term may be ahead of this voter's: enough for one missed election per second for eleven days.
 const MAX_MISSED_ELECTIONS: u64 = 1_000_000;
 
 /// Handler of the other voters' requests.
@@ -176,7 +176,7 @@ impl Server {
         Ok(Message::AppendResponse(self.raft.append_entries(request).await.map_err(|_| MessageError::Unavailable)?))
     }
 
-    /// Records a leader's message, if its term is not outdated.
+    /// Records a leader's message, if its term is not stale.
     fn note_leader_message(&self, vote: &Vote) -> Option<LeaderMessageGuard<'_>> {
         let known = self.raft.server_metrics().borrow().vote.leader_id.term;
         let leader = vote.leader_id.voted_for.filter(|_| vote.committed && vote.leader_id.term >= known)?;
@@ -244,7 +244,7 @@ impl Server {
         self.install(vote, snapshot).await
     }
 
-    /// Restarts this voter with a leader's log, which is complete, in place of its own.
+    /// Restarts this voter with the leader's fully received log in place of its own.
     async fn adopt_log(
         &self,
         vote: Vote,

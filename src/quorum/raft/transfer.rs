@@ -62,7 +62,7 @@ pub(super) struct Reassembly(Mutex<PartialMessage>);
 
 #[derive(Default)]
 pub(super) struct PartialMessage {
-    /// The sender, and its random number for the transfer.
+    /// The sender, and the random id that it gave the transfer.
     transfer: Option<(NodeId, u64)>,
     bytes: BytesMut,
     /// The cached response to the whole message, in case the last part is retried.
@@ -83,14 +83,14 @@ pub(super) enum PartOutcome<'a> {
 pub(super) struct PendingResponse<'a>(MutexGuard<'a, PartialMessage>);
 
 impl PendingResponse<'_> {
-    /// Keeps the response, because the last part may be sent again.
+    /// Caches the response, because the last part may be sent again.
     pub(super) fn respond(mut self, response: Bytes) {
         self.0.response = Some(response);
     }
 }
 
 impl Reassembly {
-    /// Adds a part of a transfer: the bytes from `at` on, of `total`.
+    /// Adds a part of a transfer: the bytes from position `at` of a message of `total` bytes.
     pub(super) async fn add(&self, transfer: (NodeId, u64), (at, total): (u64, u64), part: &[u8]) -> PartOutcome<'_> {
         let mut partial = self.0.lock().await;
         if partial.transfer != Some(transfer) {

@@ -63,7 +63,7 @@ async fn a_killed_leader_is_replaced_within_a_second() {
     assert_eq!(image.topics().count(), 8, "no acknowledged topic is lost");
 }
 
-/// The clock of the active controller decides, whichever task or thread reads it.
+/// Timestamps come from the active controller's clock, whichever task or thread reads it.
 #[tokio::test(start_paused = true)]
 async fn records_have_the_time_of_the_leader_that_wrote_them() {
     let mut cluster = Cluster::started().await;
@@ -95,7 +95,7 @@ async fn records_have_the_time_of_the_leader_that_wrote_them() {
     assert!(seen.len() > 1, "{seen:?}");
 }
 
-/// Both remaining voters see the leader's end at the same moments, again and again.
+/// Both surviving voters are notified of the leader's death simultaneously and repeatedly.
 #[tokio::test(start_paused = true)]
 async fn repeated_suspicions_of_the_leader_split_no_votes() {
     let mut cluster = Cluster::started().await;

@@ -51,7 +51,7 @@ async fn distant_voters_replace_a_killed_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_of_ten_thousand_partitions_over_slow_links_costs_no_leadership() {
+async fn a_topic_of_ten_thousand_partitions_over_slow_links_causes_no_election() {
     let mut cluster = far_apart(SLOW_BYTES_PER_MS).await;
     let leader = cluster.leader().await;
     for broker in ALL {
@@ -67,7 +67,7 @@ async fn a_topic_of_ten_thousand_partitions_over_slow_links_costs_no_leadership(
         "{MAX_PARTITIONS} partitions: committed after {created} ms, on all voters after {} ms",
         started_at.elapsed_ms()
     );
-    // The links carry the metadata twice in less than six seconds; clients wait half a minute.
+    // Sending the records to both followers takes less than six seconds; clients time out after thirty.
     assert!(created < 15_000, "{created} ms");
     for quorum in cluster.running() {
         assert_eq!((quorum.status().epoch, quorum.status().leader), (epoch, Some(node)), "{}", quorum.node());

@@ -197,7 +197,7 @@ async fn an_unconfirmed_log_is_neither_published_nor_truncated() {
         all.start(node).await;
     }
     all.create_on_all("without").await;
-    // The voter hears from a leader with another log, but never receives all of that log.
+    // The third voter is still down, and has not received the leader's log.
     assert_eq!(dump(&dir), before);
     all.converge(&["a".to_owned()]).await;
 }

@@ -21,7 +21,7 @@ pub(super) const ALL: [NodeId; 3] = [ONE, TWO, THREE];
 /// Longer than any operation, by the paused clock of the tests.
 pub(super) const LONG: Duration = Duration::from_secs(60);
 
-/// Returns the wall clock of a voter when it is first read.
+/// Returns the initial wall-clock time of a voter.
 pub(super) fn start_time(node: NodeId) -> Timestamp {
     const WEEK_MS: i64 = 7 * 86_400_000;
     Timestamp(1_900_000_000_000 + i64::from(node.0) * WEEK_MS)
@@ -314,8 +314,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until all voters have everything, and stops them. Asserts that their images are equal, and their logs byte
-    /// by byte. A log may only be longer by the epochs that started after the other voter had stopped.
+    /// Waits until all voters have everything, and stops them. Asserts that their images are equal and their logs
+    /// byte-for-byte identical. A log may only be longer by the epochs that started after the other voter had stopped.
     pub(super) async fn stop_and_compare(mut self) -> Image {
         let end = self.running().map(|quorum| quorum.status().end).max().unwrap();
         self.all_reach(end).await;

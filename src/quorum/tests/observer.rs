@@ -1,4 +1,4 @@
-//! An observer with valid and invalid responses of the controllers.
+//! An observer's handling of valid and invalid responses from the controllers.
 
 use std::collections::VecDeque;
 use std::io;
@@ -148,7 +148,7 @@ async fn an_observer_follows_leader_changes_and_copies_the_log() {
         }
         reaches(&observer, leader.status().end).await;
         assert_eq!(observer.watch().borrow().image, leader.watch().borrow().image);
-        // The leader has read a part of it from its disk.
+        // The change histories match, even though a restarted leader rebuilt part of its history from disk.
         let history = observer.history().latest();
         assert!(history.len() > round && history == leader.history().latest(), "{history:?}");
         let status = observer.status();
@@ -352,7 +352,7 @@ fn diverging(epoch: i32, of: i32, end: i64) -> io::Result<MetadataFetchResponse>
     response(epoch, -1, Fetched::Diverging { epoch: LeaderEpoch(of), end: Offset(end) })
 }
 
-/// Returns the given responses in order, then none. Records the requests.
+/// Returns the given responses in order, then never responds again. Records the requests.
 #[derive(Default)]
 struct ScriptedSource {
     responses: Arc<Mutex<VecDeque<io::Result<MetadataFetchResponse>>>>,

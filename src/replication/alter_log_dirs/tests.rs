@@ -1,4 +1,4 @@
-//! Future logs beside current logs, with random events.
+//! A future log converges on its current log, under random events.
 
 use super::*;
 use crate::epochs::EpochCache;
@@ -95,7 +95,7 @@ enum Event {
     RecordsDeleted(i64),
     Restarted(i64),
     Copy(usize),
-    /// A crash that loses the end of the future log, as far as it was not on disk.
+    /// A crash that loses this many unflushed records of the future log.
     Crashed(i64),
 }
 

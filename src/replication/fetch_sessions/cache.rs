@@ -21,7 +21,7 @@ pub(super) struct Cache {
     /// Sessions that a follower's session may evict.
     evictable_by_privileged: BTreeSet<Value>,
     pub(super) evictions: u64,
-    /// The partitions of all sessions, as counted when each was last used.
+    /// The total number of partitions in all sessions, as of each session's last use.
     pub(super) partitions: usize,
 }
 
@@ -33,11 +33,12 @@ pub(super) struct Entry {
     privileged: bool,
     created: Timestamp,
     last_used: Timestamp,
-    /// The number of partitions when it was last used.
+    /// The number of partitions when the session was last used.
     size: usize,
 }
 
-/// The eviction order: consumers before followers, smaller sessions before larger ones.
+/// The eviction key: privileged, number of partitions, session id. Orders consumers before followers, smaller sessions
+/// before larger ones.
 type Value = (bool, usize, i32);
 
 /// The idle time after which a session is stale, in milliseconds. A session younger than this cannot be evicted, except
@@ -108,14 +109,14 @@ impl Cache {
         self.partitions.saturating_add(partitions) <= self.max_partitions
     }
 
-    /// Returns true if there is room for a new session.
+    /// Returns true if a new session of `size` partitions fits, possibly by evicting another session.
     pub(super) fn admits(&self, privileged: bool, size: usize, now: Timestamp) -> bool {
         let has_slot = self.entries.len() < self.max_sessions || self.evictable(privileged, size, now).is_some();
         self.has_room_for(size) && has_slot
     }
 
-    /// Adds a session, and returns its id and the session that was evicted for it. Returns [`INVALID_SESSION_ID`] if
-    /// all others are more valuable.
+    /// Adds a session, and returns its id and the session that was evicted for it. Returns [`INVALID_SESSION_ID`] if no
+    /// slot can be freed, or the partition limit would be exceeded.
     pub(super) fn insert(
         &mut self,
         (privileged, session): (bool, FetchSession),

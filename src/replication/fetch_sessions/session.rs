@@ -7,8 +7,8 @@ use model::{ErrorCode, Offset, TopicId, TopicName};
 
 use super::{INITIAL_EPOCH, PartitionKey, PartitionStatus, SessionPartition, TopicKey, next_epoch};
 
-/// A fetch session. A partition with records moves to the end, so that others come first when the next response is
-/// full.
+/// A fetch session. A partition that returned records moves to the end of the read order, so that the response size
+/// limit does not starve the other partitions.
 #[derive(Clone, Debug)]
 pub(super) struct FetchSession {
     /// The session epoch of the next request.
@@ -110,7 +110,7 @@ impl FetchSession {
         self.by_position.values().map(|cached| (cached.key.clone(), cached.fetch)).collect()
     }
 
-    /// Returns true if the response must contain this partition, and remembers its values
+    /// Returns true if the response must contain this partition, and caches its high watermark and log start offset
     /// (`FetchSession.CachedPartition.maybeUpdateResponseData`). Returns false for a partition that is no longer in the
     /// session.
     pub(super) fn must_respond(&mut self, key: &PartitionKey, status: &PartitionStatus) -> bool {

@@ -1,4 +1,4 @@
-//! Fetch sessions (KIP-227), after Kafka's `FetchSessionTest`.
+//! Fetch sessions (KIP-227), modelled on Kafka's `FetchSessionTest`.
 
 use super::*;
 
@@ -46,7 +46,7 @@ fn statuses(context: &FetchContext, change: impl Fn(i32) -> PartitionStatus) -> 
 
 const NOW: Timestamp = Timestamp(1_000_000);
 
-/// Returns the session 7 with three partitions.
+/// Returns a cache that contains session 7, with three partitions.
 fn with_session() -> FetchSessions {
     let sessions = FetchSessions::new(2);
     let context = sessions.begin(request(0, INITIAL_EPOCH, &[(0, 0), (1, 5), (2, 9)], &[]), NOW).unwrap();

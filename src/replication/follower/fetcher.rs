@@ -10,7 +10,7 @@ use super::{Follower, FollowerStep, LogView};
 /// A partition by topic id.
 pub type TopicIdPartition = (TopicId, PartitionIndex);
 
-/// The fetch of one partition (`FetchRequest.PartitionData`).
+/// The fetch parameters of one partition (`FetchRequest.PartitionData`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionRequest {
     /// The first offset to fetch.
@@ -26,11 +26,11 @@ pub struct PartitionRequest {
 /// The next Fetch request for a leader (`FetchSessionHandler.FetchRequestData`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchRequestData {
-    /// The fetch session, or 0.
+    /// The fetch session id, or 0.
     pub session_id: i32,
     /// The session epoch; 0 opens a session.
     pub epoch: i32,
-    /// Partitions that are new to the session, or whose fetch has changed.
+    /// Partitions that are new to the session, or whose fetch parameters have changed.
     pub partitions: Vec<(TopicIdPartition, PartitionRequest)>,
     /// Partitions to remove from the session.
     pub forgotten: Vec<TopicIdPartition>,
@@ -38,14 +38,15 @@ pub struct FetchRequestData {
 
 /// All partitions that are fetched from one leader.
 ///
-/// The cost of a request is proportional to what has changed since the one before, not to the number of partitions.
+/// The cost of a request is proportional to what has changed since the previous request, not to the number of
+/// partitions.
 #[derive(Debug, Default)]
 pub struct Fetcher {
     session: FetchSessionHandler,
     partitions: BTreeMap<TopicIdPartition, FetchedPartition>,
     /// The partitions in the session, as they were sent.
     sent: BTreeMap<TopicIdPartition, PartitionRequest>,
-    /// Partitions whose fetch may differ from the one in the session.
+    /// Partitions whose fetch parameters may differ from those in `sent`.
     changed: BTreeSet<TopicIdPartition>,
     /// Delayed partitions by the end of their delay.
     delayed: BTreeSet<(Timestamp, TopicIdPartition)>,

@@ -135,7 +135,7 @@ fn errors_delay_the_fetch_and_a_fenced_leader_epoch_stops_it() {
     let mut follower = follow(&log);
     let error = PartitionResponse::Failed(ErrorCode::NotLeaderOrFollower);
     let mut now = 0;
-    // A leader that has not received the metadata yet is fetched from again soon, then with increasing delays.
+    // The leader may not have received the metadata yet: retry soon, then back off exponentially.
     for wait in [10, 20, 40, 80, 160, 320, 500, 500] {
         assert_eq!(follower.on_response(error, &log, backoff(now)), FollowerStep::Wait);
         now += wait;

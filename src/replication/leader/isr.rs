@@ -22,7 +22,7 @@ pub struct IsrChange {
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the change is based on.
     pub partition_epoch: PartitionEpoch,
-    /// The new ISR. Each replica has the broker epoch that the leader has seen, or -1.
+    /// The new ISR. Each replica is paired with the broker epoch that the leader has seen, or -1.
     pub isr: Vec<(NodeId, BrokerEpoch)>,
 }
 
@@ -55,7 +55,7 @@ impl Leader {
     /// Applies the controller's response to the ISR change `sent`.
     ///
     /// Checks for lagging followers right away, since no shrink was possible while the change was in flight. Otherwise
-    /// a follower that joins again and again would keep a dead one in the ISR.
+    /// back-to-back expansions could starve the shrink that removes a dead follower.
     pub fn on_isr_change_result(
         &mut self,
         sent: &IsrChange,
@@ -136,7 +136,7 @@ impl Leader {
     fn propose(&mut self, isr: Vec<NodeId>, added: Option<NodeId>, brokers: &impl BrokerView) -> IsrChange {
         let epoch_of = |id: NodeId| match id == self.broker_id {
             true => brokers.registered(id),
-            // Send broker epoch -1 for a follower that has not fetched in this leader epoch. This is safe: if the
+            // Send broker epoch -1 for a follower that has not fetched from this leader yet. This is safe: if the
             // controller has since removed it from the ISR, the partition epoch is stale and the change is rejected.
             false => self.followers.get(&id).and_then(Progress::broker_epoch),
         };

@@ -84,12 +84,13 @@ impl Progress {
         self.caught_up_at
     }
 
-    /// Returns the broker epoch of the last fetch in this leader epoch; -1 before Fetch 15.
+    /// Returns the broker epoch of the last fetch (-1 before Fetch 15); `None` if the follower has not fetched since
+    /// this broker became leader.
     pub(super) fn broker_epoch(&self) -> Option<BrokerEpoch> {
         self.broker_epoch
     }
 
-    /// Returns true if the follower has the leader's log end offset, or had it at most `lag_max_ms` ago.
+    /// Returns true if the follower is at the leader's log end offset, or was caught up at most `lag_max_ms` ago.
     pub(super) fn is_caught_up(&self, leader_end: Offset, now: Timestamp, lag_max_ms: i64) -> bool {
         self.end == leader_end || now.ms_since(self.caught_up_at) <= lag_max_ms
     }

@@ -68,7 +68,7 @@ impl Case {
         self.leader.on_appended(Offset(end), Timestamp(self.now), &self.brokers)
     }
 
-    /// Returns the changes of the high watermark and the ISR.
+    /// Fetches as `follower`, and returns the changes to the high watermark and the ISR.
     fn fetch(&mut self, follower: i32, from: i64) -> LeaderEffects {
         LeaderEffects { start_moved: false, ..self.fetch_as(follower, i64::from(follower) * 10, from).unwrap() }
     }
@@ -202,7 +202,7 @@ fn a_follower_that_lags_by_one_fetch_stays_in_the_isr() {
     for round in 1..20 {
         case.now = round * 400;
         let _ = case.append(round * 10);
-        // Each follower has the log end offset of its previous fetch, never the current one.
+        // Each follower reaches the leader's log end offset as of its previous fetch, never the current one.
         let _ = case.fetch(2, (round - 1) * 10);
         let _ = case.fetch(3, (round - 1) * 10);
         assert_eq!(case.tick(), None, "round {round}");

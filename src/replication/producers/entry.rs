@@ -105,8 +105,8 @@ impl ProducerStateEntry {
 
     /// Checks the first sequence number: 0 in a new epoch, the next one in the same epoch.
     ///
-    /// Any sequence number may follow in an entry without an epoch, or for an unknown producer: its state may have
-    /// expired, or its records may have been deleted.
+    /// Any sequence number is accepted from a producer whose epoch is unknown: its state may have expired, or its
+    /// records may have been deleted.
     fn check_sequence(&self, batch: &BatchInfo) -> Result<(), ProducerError> {
         let last = self.last_sequence();
         let in_order = if self.epoch == ProducerEpoch::NONE {

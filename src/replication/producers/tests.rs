@@ -1,4 +1,4 @@
-//! `ProducerStateManager`, after Kafka's own tests.
+//! `ProducerStateManager`, modelled on Kafka's own tests.
 
 mod verification;
 
@@ -212,7 +212,7 @@ fn active_producers_have_the_fields_of_describe_producers() {
     assert_eq!(log.active().collect::<Vec<_>>(), [first, second]);
 }
 
-/// A snapshot of Kafka 4.3.1 (`ProducerStateManager.writeSnapshot`).
+/// A snapshot written by Kafka 4.3.1 (`ProducerStateManager.writeSnapshot`).
 const KAFKA_SNAPSHOT: &str = "0001c1f7178c000000030000000000000007000000000001000000000000006a000000030000018bcfe56805ffffffffffffffffffffffff00000000000000090001ffffffffffffffffffffffff000000000000018bcfe5680600000005ffffffffffffffff0000000000000fa00003000000130000000000000066000000020000018bcfe56800ffffffff0000000000000064";
 
 fn hex(bytes: &[u8]) -> String {

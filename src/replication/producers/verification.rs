@@ -2,14 +2,15 @@
 //!
 //! The leader asks the transaction coordinator whether the transaction is open and includes the partition. Meanwhile a
 //! marker may end the transaction, and the next one may begin. Therefore the first append needs the guard of its own
-//! verification, and each marker invalidates it.
+//! verification, and each marker invalidates the producer's guard.
 
 use model::{ProducerEpoch, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
 
 use super::{ProducerError, Producers};
 use crate::validate::BatchInfo;
 
-/// The maximum number of verifications, since clients may start them for any producer id. The oldest ones are dropped.
+/// The maximum number of pending verifications; the oldest is evicted first. A limit is needed because clients can
+/// start one for any producer id.
 const MAX_VERIFICATIONS: usize = 10_000;
 
 /// The verification of a producer that has no open transaction yet. All its requests share this state until the first
@@ -21,13 +22,13 @@ pub(super) struct Verification {
     /// True if the leader adds the partition to the transaction (transaction version 2), instead of the client.
     adds_partition: bool,
     epoch: ProducerEpoch,
-    /// The lowest sequence number of the batches that wait for the verification. If one with a higher number were
-    /// appended first, the others could never follow.
+    /// The lowest sequence number of the batches that wait for the verification. Higher sequence numbers are rejected:
+    /// appending one first would leave the earlier batches permanently out of order.
     lowest_sequence: Sequence,
 }
 
 impl Verification {
-    /// Checks the first sequence number of a batch; `last` is that of the producer's last batch, or -1.
+    /// Checks the first sequence number of a batch; `last` is the producer's last appended sequence number, or -1.
     pub(super) fn check_sequence(&self, batch: &BatchInfo, last: Sequence) -> Result<(), ProducerError> {
         let (id, sequence) = (batch.producer_id, batch.base_sequence);
         let has_predecessor = sequence > self.lowest_sequence;
@@ -43,8 +44,8 @@ impl Verification {
 
 impl Producers {
     /// Starts or continues the verification of a producer's transaction (`maybeStartTransactionVerification`). Returns
-    /// [`TransactionCheck::Ongoing`] if the transaction is open on the partition, so that it needs none. Otherwise ask
-    /// the transaction coordinator, and append with the returned check if it agrees.
+    /// [`TransactionCheck::Ongoing`] if the transaction is already open on the partition and needs no verification.
+    /// Otherwise ask the transaction coordinator, and append with the returned check if it agrees.
     ///
     /// `sequence` is the first sequence number of the batch to append; `guard` is random.
     ///

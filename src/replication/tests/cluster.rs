@@ -127,11 +127,11 @@ enum PendingStep {
 /// The delivery of a response.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
-    /// The newest response in flight, or the oldest.
+    /// True to deliver the newest response in flight, false for the oldest.
     pub newest: bool,
-    /// The response arrives once more later.
+    /// True to deliver a duplicate later.
     pub again: bool,
-    /// The steps that are carried out at once. The others follow when the next response arrives.
+    /// The number of processing steps to carry out at once. The rest run before the next fetch or response.
     pub steps: usize,
 }
 
@@ -553,7 +553,7 @@ impl Cluster {
             broker.disk.high_watermark = high_watermark.0;
             let log = &broker.disk.log[..high_watermark.0 as usize];
             let known = log.len().min(self.committed.len());
-            assert_eq!(log[..known], self.committed[..known], "{id} commits other records than before");
+            assert_eq!(log[..known], self.committed[..known], "{id} contradicts the committed records");
             self.committed.extend_from_slice(&log[known..]);
         }
         let Role::Leader(leader) = &broker.role else { return };

@@ -65,7 +65,7 @@ proptest! {
     }
 }
 
-/// Guards the test above: its events must cause what it tests.
+/// Checks that the test above is not vacuous.
 #[test]
 fn the_events_lead_to_elections_truncations_and_commits() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();

@@ -79,7 +79,7 @@ fn validate_client_header(batch: &Batch<'_>) -> Result<(), ValidationError> {
     }
 }
 
-/// Validates batches from a leader, which has validated them before: complete, undamaged, in order.
+/// Checks only framing, checksums and offset order, for batches that a leader has already validated.
 fn validate_copied(bytes: &Bytes, origin: AppendOrigin) -> Result<Validated, ValidationError> {
     let (mut batches, mut at, mut offsets) = (Vec::new(), 0, 0);
     let mut max_timestamp = Timestamp::NONE;

@@ -35,7 +35,7 @@ pub struct BatchInfo {
     pub base_sequence: Sequence,
     /// The sequence number of the last record, or -1.
     pub last_sequence: Sequence,
-    /// True if it belongs to a transaction.
+    /// True if the batch belongs to a transaction.
     pub is_transactional: bool,
     /// True for a control batch.
     pub is_control: bool,

@@ -63,7 +63,7 @@ pub(super) fn validate(
     })
 }
 
-/// The state after the records read so far.
+/// Validates the records of one batch, and collects their errors and the largest timestamp.
 struct RecordValidator<'a> {
     rules: &'a Rules,
     now: Timestamp,

@@ -7,7 +7,7 @@ use model::{KafkaPrincipal, Uuid};
 
 use super::*;
 
-/// Returns an image with these ACLs for the operation Write on topics: pattern, principal, host, effect.
+/// Returns an image with these ACLs for Write on topics: pattern type, topic name, principal, host, permission.
 fn image(acls: &[(PatternType, &str, &str, &str, AclPermissionType)]) -> Image {
     let mut image = Image::default();
     for (id, (pattern_type, name, principal, host, permission_type)) in (1..).zip(acls) {

@@ -8,7 +8,7 @@ use super::scram::escape;
 use super::{Mechanism, SaslError};
 use crate::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 
-/// One authentication: send [`Self::first_token`], and [`Self::respond`] to each token of the server.
+/// One authentication: send [`Self::first_token`], and [`Self::respond`] to each token from the server.
 pub struct SaslClient {
     mechanism: Mechanism,
     user: String,
@@ -36,7 +36,7 @@ impl SaslClient {
         .into_bytes()
     }
 
-    /// Returns the response to a token of the server, or `None` if the authentication is complete.
+    /// Returns the response to a token from the server, or `None` if the authentication is complete.
     ///
     /// # Errors
     /// The token is invalid, or the final SCRAM message fails to prove that the server has the user's credential.

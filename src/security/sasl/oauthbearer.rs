@@ -3,13 +3,13 @@
 
 use super::{Credentials, Evaluation, SaslError};
 
-/// Separates the parts of the client's message; alone, it confirms a rejection.
+/// Separates the parts of the client's message; sent on its own, it acknowledges an error challenge.
 const SEPARATOR: char = '\x01';
 
 /// The state of an exchange.
 #[derive(Debug, Default)]
 pub struct OAuthBearerServer {
-    /// The reason that was sent to the client.
+    /// The error challenge that was sent to the client and awaits its acknowledgement.
     rejection: Option<String>,
 }
 

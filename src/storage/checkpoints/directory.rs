@@ -1,8 +1,9 @@
-//! The checkpoints of one log directory, with a copy of their content on disk.
+//! The checkpoints of one log directory, with an in-memory copy of what is on disk.
 //!
-//! A checkpoint is keyed by topic and partition and written seldom, so it can outlive the log that it describes: a
+//! A checkpoint is keyed by topic and partition and rarely written, so it can outlive the log that it describes: a
 //! topic is deleted and created again, or the log is truncated. Therefore the checkpoint is rewritten before the log's
-//! files change, so that a restart never applies a stale offset to them. One write covers all logs that wait for it.
+//! files change, so that a restart never applies a stale offset to them. One write applies the pending limits of all
+//! logs.
 
 use std::collections::BTreeMap;
 use std::io;

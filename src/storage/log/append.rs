@@ -53,8 +53,9 @@ impl Log {
     /// `flush.messages` is reached.
     ///
     /// # Errors
-    /// [`AppendError::Producer`] if the producer's epoch or sequence is rejected, [`AppendError::TooLarge`] for more
-    /// than `segment.bytes`, [`AppendError::Storage`] if the disk fails. Nothing is appended then.
+    /// [`AppendError::Producer`] if the producer's epoch or sequence is rejected, [`AppendError::TooLarge`] if the
+    /// batches exceed `segment.bytes`: nothing is appended in either case. [`AppendError::Storage`] if the write or the
+    /// flush fails.
     pub fn append_as_leader(
         &self,
         validated: &Validated,
@@ -105,7 +106,8 @@ impl Log {
     ///
     /// # Errors
     /// Nothing was appended, because the first batch is corrupt ([`AppendError::Batch`]), is below the log end offset
-    /// ([`AppendError::OutOfOrder`]), or has a later epoch ([`AppendError::LaterEpoch`]).
+    /// ([`AppendError::OutOfOrder`]), or has a later epoch ([`AppendError::LaterEpoch`]). Size and disk errors are as
+    /// for [`Log::append_as_leader`].
     pub fn append_as_follower(
         &self,
         bytes: &[u8],

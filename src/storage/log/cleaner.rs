@@ -1,14 +1,14 @@
 //! Compaction of one log: only the last record of each key remains (`LogCleaner`, `Cleaner`).
 //!
-//! [`Log::cleanable`] returns the dirty range and whether it is due. [`Log::begin_cleaning`] starts a [`Cleaning`],
-//! which works in small steps, so that the caller can throttle it. [`Cleaning::step`] is called until it returns
-//! [`CleanStep::Done`] or an error. Its stages:
+//! [`Log::cleanable`] returns the dirty range and whether a compaction is due. [`Log::begin_cleaning`] starts a
+//! [`Cleaning`], which works in small steps, so that the caller can throttle it. [`Cleaning::step`] is called until it
+//! returns [`CleanStep::Done`] or an error. Its stages:
 //!
 //! 1. `Map` reads the dirty segments, and stores the last offset of each key in the offset map.
-//! 2. `Copy` copies all segments up to there without the replaced records, several small ones into one, and swaps them
-//!    in.
+//! 2. `Copy` rewrites all segments up to the end of the offset map without the superseded records, merges small
+//!    segments, and swaps the new segments in.
 //!
-//! A truncation, a deletion, a close, or dropping the [`Cleaning`] aborts it at any point. The log stays complete.
+//! A truncation, a deletion, a close, or dropping the [`Cleaning`] aborts the compaction. This is safe at any point.
 
 mod group;
 mod offset_map;
@@ -63,8 +63,7 @@ pub enum CleanStep {
     Done(Offset),
 }
 
-/// Why a compaction ended early. The log is complete in any case, and segments that were already replaced stay
-/// replaced.
+/// Why a compaction ended early. No data is lost, and segments that were already replaced stay replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
     /// The log was truncated, deleted, moved or closed meanwhile.
@@ -139,7 +138,7 @@ pub struct Cleaning {
 }
 
 enum Stage {
-    /// Builds the offset map from these segments, each with the offset after its last one.
+    /// Builds the offset map from these segments, each paired with its exclusive end offset.
     Map { left: VecDeque<(Arc<Segment>, Offset)>, reader: Option<SegmentReader> },
     /// Copies these groups of segments, each into one or more new segments.
     Copy { left: VecDeque<Vec<Arc<Segment>>>, group: Option<SegmentGroup> },
@@ -151,7 +150,7 @@ struct SegmentGroup {
     /// Index of the segment being read.
     at: usize,
     reader: Option<SegmentReader>,
-    /// The offsets that the next batch must be in.
+    /// The valid offset range for the next batch.
     bounds: Range<Offset>,
     output: Output,
     producers: BTreeMap<ProducerId, LastRecord>,
@@ -198,8 +197,8 @@ impl Log {
         Ok(CleanableRange { generation, ..range })
     }
 
-    /// Returns whether the log must not be compacted now: a compaction is running, paused, or has failed on corrupt
-    /// records.
+    /// Returns whether the log must not be compacted now: a compaction is running, compaction is paused, or the log is
+    /// uncleanable.
     pub fn is_cleaning_blocked(&self) -> bool {
         [&self.cleaning, &self.cleaning_paused, &self.uncleanable].into_iter().any(|it| it.load(Ordering::Acquire))
     }
@@ -216,13 +215,13 @@ impl Log {
         self.cleaning_paused.store(false, Ordering::Release);
     }
 
-    /// Marks the log as uncleanable: it is not compacted until the next start.
+    /// Marks the log as uncleanable: it is not compacted until the broker restarts.
     pub fn set_uncleanable(&self) {
         self.uncleanable.store(true, Ordering::Release);
     }
 
-    /// Starts to compact `range`, the result of [`Log::cleanable`]; `None` if a compaction is running or paused, or the log
-    /// was truncated meanwhile.
+    /// Starts compacting `range`, the result of [`Log::cleanable`]; `None` if a compaction is running or paused, or the
+    /// log was truncated meanwhile.
     pub fn begin_cleaning(
         self: &Arc<Self>,
         range: CleanableRange,
@@ -280,12 +279,12 @@ impl Cleaning {
         CleanerStats { map_utilization: self.map.utilization(), ..self.stats }
     }
 
-    /// The log that is compacted.
+    /// The log being compacted.
     pub fn log(&self) -> &Arc<Log> {
         &self.log
     }
 
-    /// The range that is compacted.
+    /// The range being compacted.
     pub fn range(&self) -> CleanableRange {
         self.range
     }
@@ -301,7 +300,8 @@ impl Cleaning {
         }
     }
 
-    /// Adds keys to the offset map, until it is full or has all keys (`Cleaner.buildOffsetMap`).
+    /// Adds the keys of the next chunk to the offset map. The stage ends when the map is full or the dirty range has
+    /// been read (`Cleaner.buildOffsetMap`).
     fn build_offset_map(&mut self) -> Result<CleanStep, CleanError> {
         let Self { log, range, map, transactions, buffer, stage, stats, cleaner_config, .. } = self;
         let Stage::Map { left, reader } = stage else { return Ok(CleanStep::More(0)) };
@@ -348,7 +348,7 @@ impl Cleaning {
         Ok(CleanStep::More(read))
     }
 
-    /// Groups the segments that are compacted into one. The offset map is complete.
+    /// Groups the segments to be merged, and starts the `Copy` stage. Called once the offset map is built.
     fn group_segments(&mut self) -> Result<CleanStep, CleanError> {
         let config = self.log.config();
         let end = self.map.latest().plus(1);
@@ -501,7 +501,7 @@ fn checked<'a>(batch: Result<Batch<'a>, BatchError>) -> Result<Batch<'a>, CleanE
     Ok(batch)
 }
 
-/// Adds the keys of a batch to the offset map; returns false if it is full.
+/// Adds the keys of a batch to the offset map; returns false if the map is full.
 fn add_keys(batch: &Batch<'_>, from: Offset, map: &mut OffsetMap) -> Result<bool, CleanError> {
     /// Ends the iteration over the records.
     enum End {

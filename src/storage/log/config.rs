@@ -1,9 +1,9 @@
 //! The topic configuration that applies to a log (`LogConfig`).
 
-/// Topic configuration of a log, with the key of each field. `Default` has Kafka's defaults.
+/// The topic configuration of a log. `Default` returns Kafka's defaults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogConfig {
-    /// `segment.bytes`: roll before a segment becomes larger.
+    /// `segment.bytes`: roll before a segment exceeds this size.
     pub segment_bytes: u64,
     /// `segment.ms`: roll when the segment's first batch is this much older than the batch being appended.
     pub segment_ms: i64,
@@ -17,9 +17,9 @@ pub struct LogConfig {
     pub flush_messages: i64,
     /// `flush.ms`: sync records after this time.
     pub flush_ms: i64,
-    /// `retention.bytes`: delete the oldest segments while the rest has at least this size; no limit if negative.
+    /// `retention.bytes`: delete the oldest segments as long as at least this many bytes remain; no limit if negative.
     pub retention_bytes: i64,
-    /// `retention.ms`: delete segments whose newest record is older; no limit if negative.
+    /// `retention.ms`: delete segments whose newest record is older than this; no limit if negative.
     pub retention_ms: i64,
     /// `file.delete.delay.ms`: keep deleted files, renamed to `.deleted`, for this time.
     pub file_delete_delay_ms: i64,
@@ -31,7 +31,7 @@ pub struct LogConfig {
     pub min_cleanable_ratio: f64,
     /// `min.compaction.lag.ms`: do not compact records younger than this.
     pub min_compaction_lag_ms: i64,
-    /// `max.compaction.lag.ms`: compact records that have waited for this long. Also an upper bound for `segment.ms` of
+    /// `max.compaction.lag.ms`: compact once a dirty record is older than this. Also an upper bound for `segment.ms` of
     /// a compacted log, since the active segment is never compacted.
     pub max_compaction_lag_ms: i64,
     /// `delete.retention.ms`: keep tombstones and transaction markers for this time after the first compaction that
@@ -39,7 +39,7 @@ pub struct LogConfig {
     pub delete_retention_ms: i64,
     /// `preallocate`: allocate the whole segment on disk when it is created.
     pub preallocate: bool,
-    /// `producer.id.expiration.ms`, a broker configuration: expire producers that wrote nothing for this time.
+    /// `producer.id.expiration.ms`, a broker configuration: expire producers that have been idle for this long.
     pub producer_expiration_ms: i64,
 }
 

@@ -25,10 +25,10 @@ pub enum CopyStep {
 /// Why a copy step failed, by the log that caused it.
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError {
-    /// The current log.
+    /// Reading the current log failed.
     #[error("the current log: {0}")]
     Current(StorageError),
-    /// The future log.
+    /// Writing the future log failed.
     #[error("the future log: {0}")]
     Future(StorageError),
     /// A batch of the current log was rejected by the future log.
@@ -65,7 +65,7 @@ impl Log {
     }
 
     /// Does one copy step: truncates this future log where it diverges from `current`, or copies up to `max_bytes`, and
-    /// at least one batch. Also follows the high watermark and the log start offset.
+    /// at least one batch. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
         let step = match alter_log_dirs::next_step(current, self) {
             FutureLogStep::UpToDate => CopyStep::CaughtUp,
@@ -109,8 +109,8 @@ impl Log {
     /// Reads complete batches from `from` on; none if the log was truncated during the read.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] also if a batch's leader epoch disagrees with the epoch cache. The checksum does not
-    /// cover the epoch, and every attempt to copy the log would diverge at that batch.
+    /// Besides read errors, [`StorageError::Corrupt`] if a batch's leader epoch disagrees with the epoch cache. The
+    /// checksum does not cover the epoch, and every attempt to copy the log would diverge at that batch.
     fn read_untruncated(&self, from: Offset, max_bytes: usize) -> Result<Bytes, StorageError> {
         let before = self.truncations();
         let read = match self.read(from, max_bytes, self.end_offset(), true) {

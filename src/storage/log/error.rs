@@ -1,7 +1,7 @@
 //! Errors of a log, each with its Kafka error code.
 //!
-//! Corrupt bytes are not a failed disk. A failed disk call takes the log directory offline, with all its logs
-//! (`KafkaStorageException`). Corrupt bytes affect one log at most, and usually only the reads that reach them
+//! Corruption is handled differently from a disk failure. An I/O error takes the log directory offline, with all its
+//! logs (`KafkaStorageException`). Corrupt bytes affect one log at most, and usually only the reads that reach them
 //! (`CorruptRecordException`).
 
 use std::io;
@@ -14,7 +14,7 @@ use replication::producers::ProducerError;
 /// Errors of the disk or of a log's files. [`LogManager::failed`](crate::manager::LogManager::failed) handles them.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// A disk call failed: the log directory must go offline. No record of the failed call is readable.
+    /// An I/O error: the log directory must go offline. Records from a failed write never become readable.
     #[error(transparent)]
     Io(io::Error),
     /// The log is offline, after an earlier failure of the disk.
@@ -44,8 +44,8 @@ impl StorageError {
     }
 }
 
-/// Returns whether an error means corrupt or missing bytes, not a failed disk. Only parsers return these kinds, never a
-/// disk call.
+/// Returns whether an error means corrupt or missing bytes, not a failed disk. These error kinds come from parsers and
+/// short reads, never from the operating system.
 pub(super) fn is_corruption(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
 }
@@ -53,7 +53,7 @@ pub(super) fn is_corruption(error: &io::Error) -> bool {
 /// Why a log cannot be opened. Only [`OpenError::Io`] affects the other logs of the directory.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// A disk call failed.
+    /// An I/O error.
     #[error(transparent)]
     Io(io::Error),
     /// The log's files are corrupt and cannot be recovered.

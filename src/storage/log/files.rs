@@ -20,7 +20,7 @@ pub(super) const CLEANED: &str = ".cleaned";
 pub(super) const SWAP: &str = ".swap";
 /// The leader epoch checkpoint (`LeaderEpochCheckpointFile`).
 pub(super) const EPOCHS: &str = "leader-epoch-checkpoint";
-/// The topic id (`PartitionMetadataFile`, KIP-516).
+/// The file that stores the topic id (`PartitionMetadataFile`, KIP-516).
 pub(super) const METADATA: &str = "partition.metadata";
 
 /// Returns the name of a segment or snapshot file.
@@ -81,7 +81,7 @@ pub(super) fn remove_if_there(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Files renamed to `.deleted`, with the time of their removal.
+/// Files renamed to `.deleted`, each with the time at which it is due for removal.
 #[derive(Debug, Default)]
 pub(super) struct DeletedFiles(Vec<(String, Timestamp)>);
 

@@ -38,8 +38,8 @@ impl Log {
         self.flush_held(writer, upto)
     }
 
-    /// Syncs all records if some have waited for `flush.ms`. Called periodically. Returns whether there were unflushed
-    /// records.
+    /// Syncs all records if `flush.ms` has passed since the last time-based flush. Called periodically. Returns true if
+    /// any records were flushed.
     pub fn flush_if_due(&self, now: Timestamp) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -53,12 +53,12 @@ impl Log {
         Ok(some)
     }
 
-    /// Syncs the sealed segments; returns whether any was unsynced. A roll leaves this to a background thread
-    /// (`flush-log`), so that a crash endangers only the newest segments, and recovery reads no more than these.
+    /// Syncs the sealed segments; returns whether any was unsynced. A roll does not sync, so a background thread calls
+    /// this (`flush-log`). As a result, only the newest segments are at risk in a crash and need recovery.
     pub fn flush_sealed(&self) -> Result<bool, StorageError> {
         let has_unflushed = self.has_unflushed_segments();
         if has_unflushed {
-            // Releases the lock before `flush` waits for the writer.
+            // Copy the offset out, so that the `log_end` lock is released before `flush` takes the writer lock.
             let base = self.log_end.read().base;
             self.flush(base)?;
         }
@@ -89,7 +89,7 @@ impl Log {
     }
 
     pub(super) fn flush_held(&self, writer: MutexGuard<'_, Writer>, upto: Offset) -> Result<(), StorageError> {
-        // Syncing can be slow: appends continue meanwhile.
+        // Release the writer lock, so that appends continue while this flush waits for its turn.
         drop(writer);
         // A concurrent flush may be syncing files that this one depends on. It must finish before the recovery point
         // moves.
@@ -132,14 +132,15 @@ impl Log {
         if self.segment_with(last).is_some_and(|(segment, _)| is_dirty(&segment)) { last } else { point }
     }
 
-    /// Returns the unsynced segments with offsets from `from` to `upto`, and the one before: its records may be synced
-    /// without its indexes.
+    /// Returns the unsynced segments with offsets from `from` to `upto`, including a segment that ends exactly at
+    /// `from`: its records are synced, but its indexes may not be.
     fn unsynced_segments(&self, from: Offset, upto: Offset) -> Vec<Arc<Segment>> {
         let segments = self.segments_from(from.plus(-1)).into_iter();
         segments.take_while(|segment| segment.base < upto.max(from)).filter(|segment| segment.is_dirty()).collect()
     }
 
-    /// Syncs these files. For the active segment, only the records.
+    /// Syncs the given segments and producer snapshots, and the files flagged in `unsynced`. Skips the offset and time
+    /// indexes of the segment whose base offset is `active`.
     pub(super) fn sync(
         &self,
         unsynced: &Unsynced,

@@ -1,7 +1,7 @@
 //! A sorted index of a segment: most entries are in its file, the newest ones in memory (`AbstractIndex`).
 //!
-//! Entries of the active segment are written in groups, at a roll and at close. After a crash they are rebuilt from the
-//! log, so the file may lag behind at any time.
+//! Entries of the active segment are buffered, and written when the buffer is full, at a roll, and at close. After a
+//! crash they are rebuilt from the log, so the file may lag behind at any time.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use host::fs::File;
 use model::Offset;
 
-/// Number of entries in memory before they are written.
+/// The number of buffered entries that triggers a write.
 const MAX_UNWRITTEN: usize = 128;
 /// Number of entries that are searched with one read instead of a binary search.
 const SEARCH_BLOCK: usize = 512;
@@ -23,7 +23,7 @@ pub(super) trait Entry: Copy {
     fn read(bytes: &[u8], base: Offset) -> Option<Self>;
 }
 
-/// An index.
+/// An offset index or a time index, depending on `E`.
 #[derive(Debug)]
 pub(super) struct Index<E> {
     base: Offset,
@@ -81,12 +81,12 @@ impl<E: Entry> Index<E> {
         self.len() > self.written
     }
 
-    /// Returns whether enough entries wait in memory to be written.
+    /// Returns whether enough entries are buffered to trigger a write.
     pub(super) fn is_due(&self) -> bool {
         self.len() - self.written >= MAX_UNWRITTEN
     }
 
-    /// Writes the new entries, and keeps the newest ones in memory, where most reads look.
+    /// Writes the new entries, and keeps the newest ones cached, since most reads are near the end of the log.
     pub(super) fn write_entries(&mut self, path: &Path) -> io::Result<()> {
         if self.len() > self.written {
             let mut bytes = Vec::new();
@@ -102,7 +102,7 @@ impl<E: Entry> Index<E> {
         Ok(())
     }
 
-    /// Writes the new entries and keeps none in memory. Called when the segment is no longer active.
+    /// Writes the new entries and keeps none in memory. Called at a roll, at close, and before a truncation.
     pub(super) fn seal(&mut self, path: &Path) -> io::Result<()> {
         self.write_entries(path)?;
         self.in_memory_from = self.len();
@@ -116,8 +116,8 @@ impl<E: Entry> Index<E> {
         File::open_append_rw(path)?.set_len(0)
     }
 
-    /// Returns the last entry for which `before` holds; it holds for a prefix of the entries. `open` opens the file, if
-    /// needed.
+    /// Returns the last entry that satisfies `before`, which must be true for a prefix of the entries only. `open`
+    /// opens the file, if needed.
     pub(super) fn floor(
         &self,
         open: impl FnOnce() -> io::Result<Arc<File>>,

@@ -1,4 +1,4 @@
-//! Reads the files of a log without opening the log, and without writing: for tools.
+//! Read-only access to the files of a log that is not open, for command-line tools.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -15,7 +15,7 @@ use super::time_index::TimeEntry;
 pub use super::txn_index::read as aborted_txns;
 
 /// Calls `visit` with each batch of a segment or snapshot and its position, until `visit` returns `Break`. Returns the
-/// position after the last batch, and the reason if the file does not end there. Checksums are not checked.
+/// position after the last batch, and the parse error if invalid bytes follow it. Checksums are not checked.
 ///
 /// # Errors
 /// The file cannot be read, or `visit` fails.
@@ -35,7 +35,7 @@ pub fn offset_index(path: &Path, base: Offset) -> io::Result<Vec<(Offset, u64)>>
     Ok(entries::<OffsetEntry>(path, base)?.iter().map(|entry| (entry.last_offset, entry.position)).collect())
 }
 
-/// Returns the entries of a time index: growing timestamps, each with the last offset of its batch.
+/// Returns the entries of a time index: increasing timestamps, each with the last offset of its batch.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -43,7 +43,7 @@ pub fn time_index(path: &Path, base: Offset) -> io::Result<Vec<(Timestamp, Offse
     Ok(entries::<TimeEntry>(path, base)?.iter().map(|entry| (entry.timestamp, entry.offset)).collect())
 }
 
-/// Reads the entries up to the first all-zero entry: the index of an active segment is preallocated.
+/// Reads the entries up to the first all-zero entry: Apache Kafka preallocates the indexes of active segments.
 fn entries<E: Entry>(path: &Path, base: Offset) -> io::Result<Vec<E>> {
     let bytes = host::fs::read(path)?;
     let used = bytes.chunks_exact(E::LEN).take_while(|entry| entry.iter().any(|byte| *byte != 0));

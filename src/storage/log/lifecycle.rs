@@ -10,8 +10,8 @@ use super::flush::Unsynced;
 use super::{Log, StorageError, Writer, files};
 
 impl Log {
-    /// Flushes everything, so that the next start need not read the records, and rejects appends from then on. Does
-    /// nothing if the log is closed.
+    /// Flushes everything, so that the next startup needs no recovery, and rejects appends from then on. Does nothing
+    /// if the log is closed.
     pub fn close(&self) -> Result<(), StorageError> {
         let _flushing = self.flushing.lock();
         let mut guard = self.writer.lock();

@@ -32,10 +32,10 @@ pub struct OpenOptions {
     pub log_start: Offset,
     /// From `replication-offset-checkpoint`, else 0.
     pub high_watermark: Offset,
-    /// From `cleaner-offset-checkpoint`, if it has the log.
+    /// From `cleaner-offset-checkpoint`, if the log is listed there.
     pub cleaner_checkpoint: Option<Offset>,
-    /// The checkpoints of the log directory, and the log's key in them. A truncation lowers them first. `None` for a
-    /// log that is read in full at every startup.
+    /// The checkpoints of the log directory, and the log's key in them. The log lowers its checkpointed offsets before
+    /// it truncates. `None` for a log that is read in full at every startup.
     pub checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
 }
 
@@ -157,7 +157,8 @@ impl Log {
     }
 }
 
-/// Creates the directory and the two small files that Kafka creates, and checks the topic id.
+/// Creates the directory, `leader-epoch-checkpoint` and `partition.metadata` if they are missing. Checks and returns
+/// the topic id.
 fn claim(options: &OpenOptions) -> Result<Option<TopicId>, OpenError> {
     let dir = &options.dir;
     host::fs::create_dir_all(dir)?;

@@ -11,8 +11,8 @@ impl Log {
         self.writer.lock().producers.active().collect()
     }
 
-    /// Starts the verification of a producer's transaction (KIP-890), unless it is open in this log: see
-    /// [`Producers::start_verification`](replication::producers::Producers::start_verification).
+    /// Starts the verification of a producer's transaction (KIP-890), unless the transaction is already open in this
+    /// log: see [`Producers::start_verification`](replication::producers::Producers::start_verification).
     ///
     /// # Errors
     /// The producer is fenced.
@@ -32,7 +32,7 @@ impl Log {
         self.writer.lock().producers.has_late_transaction(now, max_transaction_ms)
     }
 
-    /// Expires producers that wrote nothing for `producer.id.expiration.ms`; returns their number.
+    /// Expires producers that have been idle for `producer.id.expiration.ms`; returns their number.
     pub fn expire_producers(&self, now: Timestamp) -> usize {
         let expiration = self.config.load().producer_expiration_ms;
         self.writer.lock().producers.expire(now, expiration)

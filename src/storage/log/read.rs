@@ -15,7 +15,7 @@ use super::{AbortedTxn, Log, ReadError, StorageError};
 /// The number of sealed segments per log whose files stay open for readers.
 const KEPT_OPEN: usize = 2;
 
-/// Some complete batches in a segment file. The file stays readable after the log has deleted it.
+/// A range of complete batches in a segment file. The file stays readable after the log has deleted it.
 #[derive(Clone, Debug)]
 pub struct Slice {
     /// The segment's file; `None` if the slice is empty.
@@ -26,7 +26,7 @@ pub struct Slice {
     pub len: u32,
     /// The slice is empty because the first batch exceeds the size limit.
     pub first_batch_larger_than_max: bool,
-    /// The slice ends with its segment, and the next segment has more records.
+    /// The slice reaches the end of its segment, and the next segment has more records.
     pub ends_at_roll: bool,
     /// The requested offset.
     pub from: Offset,
@@ -173,7 +173,7 @@ impl Log {
         Ok(found)
     }
 
-    /// Returns the segments from the one that may contain `offset` on.
+    /// Returns the segment that may contain `offset`, and all later segments.
     pub(super) fn segments_from(&self, offset: Offset) -> Vec<Arc<Segment>> {
         let segments = self.segments.read();
         let at = segments.partition_point(|segment| segment.base <= offset).saturating_sub(1);
@@ -188,7 +188,8 @@ impl Log {
         Some((segment, segments.get(after).map(|next| next.base)))
     }
 
-    /// Returns the file of a segment. Of the sealed segments, only the recently read ones keep it open.
+    /// Returns the file of a segment. Files of sealed segments go into a small cache of open files. `active` is the
+    /// base offset of the active segment.
     pub(super) fn file_of(&self, segment: &Arc<Segment>, active: Offset) -> io::Result<Arc<File>> {
         let was_open = segment.is_open();
         let file = segment.file()?;

@@ -57,8 +57,8 @@ impl LogLoader<'_> {
         Ok(was_truncated)
     }
 
-    /// Rebuilds the indexes of a segment, up to the first invalid batch. Returns the position of that batch, and its
-    /// error.
+    /// Rebuilds the indexes of a segment, up to the first invalid batch. Returns the end position of the valid batches,
+    /// and the parse or checksum error that stopped the scan, if any.
     fn rebuild(&mut self, segment: &Segment, producers: &mut Producers) -> io::Result<(u64, Option<BatchError>)> {
         let file = segment.file()?;
         let (mut last, mut indexed_at, mut problem, mut is_dense) = (segment.base.plus(-1), 0, None, true);

@@ -199,8 +199,8 @@ impl<'a> LogLoader<'a> {
         Ok((Arc::new(Segment::existing(self.partition_dir, base, size, offsets, times, self.now)), is_sound))
     }
 
-    /// Recovers the segments after the recovery point, and those with invalid indexes. The segments after a truncated
-    /// one are deleted.
+    /// Recovers the segments after the recovery point, and those with invalid indexes. If an unflushed segment is
+    /// truncated, all later segments are deleted.
     fn recover(&mut self, candidates: Vec<(Arc<Segment>, bool)>) -> Result<Vec<Arc<Segment>>, OpenError> {
         let point = if self.options.clean { Offset(i64::MAX) } else { self.options.recovery_point };
         let flushed = candidates.partition_point(|(segment, _)| segment.base <= point).saturating_sub(1);
@@ -245,8 +245,8 @@ impl<'a> LogLoader<'a> {
         Ok(segments)
     }
 
-    /// Lowers the recovery point, also on disk, before indexes below it are rebuilt. Otherwise the next start would
-    /// trust whatever a power cut leaves of them.
+    /// Lowers the recovery point, also on disk, before indexes below it are rebuilt. Otherwise the startup after a
+    /// power cut would trust half-written indexes.
     fn lower_recovery_point(&mut self, to: Offset) -> io::Result<()> {
         self.recovery_point = self.recovery_point.min(to);
         let Some((checkpoints, at)) = &self.options.checkpoints else { return Ok(()) };

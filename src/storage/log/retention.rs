@@ -50,7 +50,8 @@ impl Log {
     }
 
     /// Raises the log start offset to `offset` (KIP-107, `maybeIncrementLogStartOffset`). The next
-    /// [`Log::enforce_retention`] deletes the segments below. Does nothing if the log start offset is higher already.
+    /// [`Log::enforce_retention`] deletes the segments below it. Does nothing if the log start offset is higher
+    /// already.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `offset` is above the high watermark.
@@ -77,7 +78,8 @@ impl Log {
         Ok(())
     }
 
-    /// Deletes segments, oldest first, while `should_delete` returns true. It gets a segment and the next one.
+    /// Deletes segments, oldest first, while `should_delete` returns true. The predicate receives a segment and its
+    /// successor. Stops at the high watermark, and returns the number of deleted segments.
     fn delete_while(
         &self,
         writer: &mut Writer,

@@ -19,7 +19,7 @@ const CRC_AT: u64 = 17;
 pub(super) struct BatchHeader {
     /// Position in the segment, in bytes.
     pub(super) position: u64,
-    /// Its length in bytes.
+    /// The length of the batch in bytes, including the header.
     pub(super) len: u64,
     pub(super) base_offset: Offset,
     pub(super) last_offset: Offset,
@@ -35,7 +35,7 @@ impl BatchHeader {
 }
 
 /// Iterates over the batch headers between two positions. The checksum does not cover base offset and length, so both
-/// are checked against the segment and the batch before.
+/// are checked against the segment and the previous batch.
 pub(super) struct BatchHeaders<'f> {
     file: &'f File,
     /// The lowest valid base offset of the next batch.
@@ -127,8 +127,8 @@ fn part<const N: usize>(header: &[u8; HEADER_LENGTH], at: usize) -> [u8; N] {
     bytes
 }
 
-/// Checks the CRC of the batch at `position`, if it is a large one. Called before a batch is read as a whole: a corrupt
-/// length could otherwise cause an allocation as large as the segment.
+/// Checks the CRC of the batch at `position`, in chunks, if it is longer than `LARGE`. Called before a batch is read as
+/// a whole: a corrupt length could otherwise cause an allocation as large as the segment.
 pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Result<(), BatchError>> {
     if len <= LARGE {
         return Ok(Ok(()));

@@ -18,7 +18,7 @@ use super::segment_files::SegmentFiles;
 use super::time_index::TimeEntry;
 use super::txn_index::{self, AbortedTxn};
 
-/// A segment. Many readers and one writer, which holds the log's writer lock, share it.
+/// A segment, shared by many readers and one writer. The writer holds the log's writer lock.
 #[derive(Debug)]
 pub(super) struct Segment {
     /// The offset in the file names. The first record can have a higher one.
@@ -307,7 +307,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Syncs all files, if one has changed.
+    /// Syncs all files, if any has changed.
     pub(super) fn sync(&self) -> io::Result<()> {
         // Clear the flag before syncing, so that a concurrent change sets it again.
         if !self.is_dirty.swap(false, Ordering::AcqRel) {
@@ -323,7 +323,7 @@ impl Segment {
     /// Returns the position of a batch at or shortly before `offset`, according to the offset index.
     ///
     /// # Errors
-    /// `InvalidData` if the index points after the end of the segment.
+    /// `InvalidData` if the index points past the end of the segment.
     pub(super) fn position_before(&self, offset: Offset) -> io::Result<u64> {
         match self.entry_before(offset)? {
             Some(entry) if entry.position >= self.size() => {
@@ -357,7 +357,7 @@ impl Segment {
         Ok(entry.map_or(self.base, |entry| entry.offset))
     }
 
-    /// Returns the first batch that ends at or after `offset`, of the batches below position `limit`.
+    /// Returns the first batch that ends at or after `offset`, searching only below position `limit`.
     pub(super) fn find(&self, file: &File, offset: Offset, limit: u64) -> io::Result<Option<BatchHeader>> {
         let Some(entry) = self.entry_before(offset)? else { return self.find_from(0, file, offset, limit) };
         match self.find_from(entry.position, file, offset, limit) {
@@ -416,7 +416,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes all batches from the one that contains `end` on, also from the indexes. Returns the new end.
+    /// Removes the batch that contains `end` and all later batches, with their index entries. Returns the new end.
     pub(super) fn truncate(&self, end: Offset) -> io::Result<Tail> {
         let file = self.file()?;
         let size = self.find(&file, end, self.size())?.map_or(self.size(), |header| header.position);

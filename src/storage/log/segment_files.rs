@@ -25,7 +25,7 @@ pub(super) struct SegmentFiles {
 enum State {
     /// The files have their regular names plus this suffix: empty, `.cleaned` or `.swap`.
     Live(&'static str),
-    /// The files are renamed to `.deleted`. They stay open here for readers, since another segment may have their
+    /// The files are renamed to `.deleted`. They stay open here for readers, since another segment may reuse their
     /// names.
     Deleted(Vec<(&'static str, Arc<File>)>),
 }
@@ -35,7 +35,7 @@ impl SegmentFiles {
         Self { base, partition_dir: partition_dir.clone(), state: RwLock::new(State::Live(file_suffix)) }
     }
 
-    /// Returns the path of a file. Only for the thread that renames the files: the path may be outdated otherwise.
+    /// Returns the path of a file. The caller must rule out concurrent renames, or the path may be stale.
     pub(super) fn path(&self, suffix: &str) -> PathBuf {
         match &*self.state.read() {
             State::Live(file_suffix) => self.path_with(suffix, file_suffix),

@@ -33,7 +33,8 @@ impl Snapshots {
         range.into_iter().flatten().copied()
     }
 
-    /// Writes a snapshot, if the state has changed since the last one (`takeSnapshot`). The next flush syncs it.
+    /// Writes a snapshot, if the end offset of `producers` is above the latest snapshot (`takeSnapshot`). The next
+    /// flush syncs it.
     pub(super) fn take(&mut self, partition_dir: &PartitionDir, producers: &Producers) -> io::Result<()> {
         let offset = producers.end_offset();
         if offset > self.latest().unwrap_or(Offset(0)) {

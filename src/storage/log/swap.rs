@@ -11,8 +11,8 @@ use super::segment::Segment;
 use super::{Log, StorageError};
 
 impl Log {
-    /// Returns the cleaning generation, which increases when the log is truncated, moved or closed. A compaction aborts
-    /// if the generation has changed since it started.
+    /// Returns the cleaning generation, which increases when the log is truncated, moved, closed or deleted, or
+    /// compaction is paused. A compaction aborts if the generation has changed since it started.
     pub(super) fn cleaning_generation(&self) -> u64 {
         self.cleaning_generation.load(Ordering::Acquire)
     }
@@ -30,9 +30,9 @@ impl Log {
     /// Replaces `old`, a sequence of segments, by `new`, whose files are synced and end with `.cleaned`. Returns false
     /// if the compaction was aborted. Readers of the old segments continue.
     ///
-    /// A crash leaves the old segments, or a state from which the next start completes the swap (`LogLoader`). For
-    /// this, all files of the new segments are renamed to `.swap`, the last segment first, before the first old one is
-    /// deleted.
+    /// A crash leaves the old segments, or a state from which the next start completes the swap (`LogLoader`). To
+    /// guarantee this, all files of the new segments are renamed to `.swap`, last segment first, before any old segment
+    /// is deleted.
     pub(super) fn replace_segments(
         &self,
         old: &[Arc<Segment>],
@@ -61,7 +61,8 @@ impl Log {
         };
         finish().map_err(|error| self.fail(error))?;
         drop(writer);
-        // Appends continue meanwhile. Until the sync is done, a power cut leaves an intermediate state.
+        // Sync the renames without the writer lock, so that appends continue. A power cut before the sync leaves a
+        // partial swap, which recovery resolves.
         match host::fs::sync_dir(self.partition_dir.dir()) {
             Err(error) if self.is_aborted(generation) => tracing::debug!(%error, "the log was moved or deleted"),
             synced => synced.map_err(|error| self.fail(error))?,
@@ -89,7 +90,8 @@ impl Log {
         self.cleaner_checkpoint.store(other.cleaner_checkpoint.load(Ordering::Acquire), Ordering::Release);
     }
 
-    /// Returns whether the cleaner checkpoint was lowered since the last call. The file must be rewritten then.
+    /// Returns whether the cleaner checkpoint was lowered since the last call. If so, `cleaner-offset-checkpoint` must
+    /// be rewritten.
     pub fn take_cleaner_checkpoint_lowered(&self) -> bool {
         self.cleaner_checkpoint_lowered.swap(false, Ordering::AcqRel)
     }

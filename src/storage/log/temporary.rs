@@ -1,5 +1,4 @@
-//! Removes or completes what an interrupted deletion or compaction has left
-//! (`LogLoader.removeTempFilesAndCollectSwapFiles`).
+//! Cleans up after an interrupted deletion or compaction (`LogLoader.removeTempFilesAndCollectSwapFiles`).
 
 use std::io;
 use std::ops::Range;
@@ -12,7 +11,7 @@ use super::error::is_corruption;
 use super::files::{self, CLEANED, DELETED, LOG, SNAPSHOT, SWAP};
 use super::scan::BatchHeaders;
 
-/// Deleted snapshots of the metadata log, which the quorum removes.
+/// The suffix of deleted metadata snapshots. They are left alone here: the `quorum` crate removes them.
 const KEPT: &str = ".checkpoint.deleted";
 
 /// Removes `.deleted` and `.cleaned` files, and completes a swap if all its `.swap` files exist. Returns the remaining

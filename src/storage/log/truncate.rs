@@ -12,13 +12,14 @@ use super::{Log, LogEnd, StorageError, Writer};
 use crate::checkpoints::Limit;
 
 impl Log {
-    /// Removes all records from `offset` on, with the whole batch that contains it. Returns whether there were any.
+    /// Removes all records from `offset` on, with the whole batch that contains it. Returns false if `offset` is at or
+    /// above the log end offset.
     pub fn truncate_to(&self, offset: Offset, now: Timestamp) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let end = self.end_offset();
         if offset >= end {
-            // An epoch can have started at the log end offset without any record.
+            // There are no records to remove, but drop a leader epoch that starts at the log end offset.
             if self.epochs.write().truncate_from_end(end) {
                 self.write_epochs(&mut writer).map_err(|error| self.fail(error))?;
             }
@@ -118,7 +119,7 @@ impl Log {
         checkpoints.apply_limits().map_err(io::Error::other)
     }
 
-    /// Restores the producer state at `end`, from the newest snapshot up to there and the batches after it.
+    /// Restores the producer state at `end`, from the newest snapshot at or below `end` and the batches after it.
     fn reload_producers(&self, writer: &mut Writer, end: Offset, now: Timestamp) -> io::Result<()> {
         let start = self.start_offset();
         let expiration = self.config.load().producer_expiration_ms;

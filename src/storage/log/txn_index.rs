@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut};
 use host::fs::File;
 use model::{Offset, ProducerId};
 
-/// An aborted transaction. Its entry has 34 bytes, starting with a version.
+/// An aborted transaction. Its index entry is 34 bytes long and starts with a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTxn {
     /// The producer id.

@@ -11,7 +11,7 @@ use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::{CleanError, CleanStep, CleanableRange, CleanerConfig, Cleaning, Log};
 
-/// The compaction of one log. Call [`LogManager::clean_step`] until it is over. Dropping the job aborts it.
+/// The compaction of one log. Call [`LogManager::clean_step`] until it returns `None`. Dropping the job aborts it.
 pub struct CleaningJob {
     at: TopicPartition,
     dir: Arc<LogDir>,
@@ -25,7 +25,7 @@ impl CleaningJob {
         &self.at
     }
 
-    /// The log that is compacted.
+    /// The log being compacted.
     pub fn log(&self) -> &Arc<Log> {
         self.cleaning.log()
     }
@@ -62,7 +62,8 @@ impl LogManager {
         filthiest
     }
 
-    /// Does the next step of a compaction. Returns how many bytes were read and written, or `None` if it is over.
+    /// Does the next step of a compaction. Returns how many bytes were read and written, or `None` once the compaction
+    /// has finished, failed or been aborted.
     pub fn clean_step(&self, job: &mut CleaningJob) -> Option<u64> {
         let (at, dir) = (&job.at, &job.dir);
         let error = match job.cleaning.step() {

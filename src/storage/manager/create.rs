@@ -15,7 +15,7 @@ use crate::log::{Log, LogConfig, OpenError, OpenOptions};
 /// Why a log could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum CreateError {
-    /// The directory that has the log, or may have it, is offline.
+    /// The directory that contains the log, or may contain it, is offline.
     #[error("the log of {0} may be in a directory that is offline")]
     Offline(TopicPartition),
     /// The existing log belongs to a deleted topic of the same name.
@@ -86,12 +86,13 @@ impl LogManager {
         made.pop().unwrap_or_else(|| Err(CreateError::Offline(at.clone())))
     }
 
-    /// Returns the logs of partitions, and creates those that do not exist. Each partition may occur once.
+    /// Returns the logs of partitions, and creates those that do not exist. `specs` must not contain duplicates; the
+    /// results are in the same order.
     ///
     /// A new log is created in its preferred directory ([`LogManager::set_preferred_dir`]), else in the assigned one if
     /// that is online, else in the one with the fewest logs, cordoned ones last. While a directory is offline, a log
-    /// assigned to an unknown directory is not created, since the offline one may have it. If a directory fails
-    /// meanwhile, its new logs are created in another one, if this is allowed.
+    /// assigned to an unknown directory is not created, since it may exist in the offline directory. If a directory
+    /// fails during the call, its new logs are placed again by the same rules.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
         let _lock = self.creation_or_deletion.lock();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
@@ -158,7 +159,7 @@ impl LogManager {
         }
     }
 
-    /// Returns the number of logs in each directory; zeros if there is only one.
+    /// Returns the number of logs in each directory; skips the counting and returns 0 if there is only one directory.
     fn counts(&self) -> Vec<usize> {
         let mut counts = vec![0; self.dirs.len()];
         if counts.len() > 1 {
@@ -170,7 +171,8 @@ impl LogManager {
         counts
     }
 
-    /// Chooses the directory for a new log, and counts the log there.
+    /// Chooses the directory for a new log, and increments its entry in `counts`. Returns `None` if the log may exist
+    /// in an offline directory, or no directory is online.
     fn choose_dir(&self, spec: &LogSpec, counts: &mut [usize]) -> Option<Arc<LogDir>> {
         // The first hundred ids are reserved, for example for a lost directory.
         let assigned = spec.assigned.filter(|id| id.0.as_u128() >= 100);
@@ -189,7 +191,8 @@ impl LogManager {
         Some(dir)
     }
 
-    /// Creates logs in parallel. Returns those whose directory failed: they may be created in another one.
+    /// Creates logs in parallel. Returns the specs whose directory failed, with their result indexes, for a retry in
+    /// another directory.
     fn create_all(&self, jobs: Vec<Job>, results: &mut Results) -> Vec<(usize, LogSpec)> {
         // The first log of each topic creates the `partition.metadata` that the others link to.
         let mut first: ByTopic<PathBuf> = BTreeMap::new();

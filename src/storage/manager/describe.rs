@@ -15,7 +15,7 @@ pub struct DirInfo {
     pub path: PathBuf,
     /// The directory id.
     pub id: DirectoryId,
-    /// True if the directory is offline. The other fields are meaningless then.
+    /// True if the directory is offline. If so, the sizes are -1 and `logs` is empty.
     pub is_offline: bool,
     /// True if the directory gets no new partitions (KIP-1066).
     pub is_cordoned: bool,

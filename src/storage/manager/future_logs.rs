@@ -1,11 +1,11 @@
 //! Future logs: copies of logs that are moving to another log directory (KIP-113).
 //!
-//! `create_future_log` creates the copy. Once it has caught up, `replace_current_with_future_log` replaces the current
-//! log by it; `discard_future_log` cancels the move.
+//! `create_future_log` creates the copy. Once it has caught up, `replace_current_with_future_log` makes it the current
+//! log; `discard_future_log` cancels the move.
 //!
 //! The replacement first renames the current log's directory to `-delete`, then the future log's directory to the
-//! partition's name. So there are never two current logs. A start that finds a future log without a current one
-//! completes the replacement, as Apache Kafka does (`recoverAbandonedFutureLogs`).
+//! partition's name. So there are never two current logs. If a future log has no current log at startup, the
+//! replacement is completed, as Apache Kafka does (`recoverAbandonedFutureLogs`).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl LogManager {
     /// Creates the future log of a partition in `dir`. The current log is not compacted from then on.
     ///
     /// # Errors
-    /// A directory is offline, which may have a future log already; or the disk failed.
+    /// Any log directory is offline (it may already contain a future log), there is no current log, or the disk failed.
     pub fn create_future_log(
         &self,
         at: &TopicPartition,
@@ -105,7 +105,7 @@ impl LogManager {
         }
     }
 
-    /// Adds a renamed log to the deleted ones, and marks the checkpoints for a rewrite.
+    /// Schedules the removal of a log that was renamed to `-delete`, and marks the checkpoints for a rewrite.
     pub(super) fn schedule_deletion(&self, path: PathBuf, Hosted { log, dir }: Hosted) {
         self.schedule_path_deletion(path, Some(log), dir);
     }
@@ -162,7 +162,8 @@ impl LogManager {
         }
     }
 
-    /// Writes the log start offsets of a directory. Deleted records must not come back when a log moves.
+    /// Writes the log start offsets of a directory. Call it before a future log there is promoted, so that deleted
+    /// records do not reappear after a crash.
     pub fn write_log_start_checkpoint(&self, dir: &Arc<LogDir>) {
         let _ = self.write_checkpoint(dir, checkpoints::LOG_START);
     }

@@ -11,10 +11,10 @@ use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::StorageError;
 
-/// Delay of the first run after the start (`LogManager.INITIAL_TASK_DELAY_MS`).
+/// The delay between startup and the first run of the periodic tasks (`LogManager.INITIAL_TASK_DELAY_MS`).
 const FIRST_ROUND_MS: i64 = 30_000;
 
-/// The next run of each task.
+/// The time at which each periodic task is next due.
 #[derive(Debug)]
 pub(super) struct Schedule {
     retention: Timestamp,
@@ -98,8 +98,8 @@ impl LogManager {
     }
 
     /// Syncs the sealed segments of all logs that have rolled (`flush-log`). Called periodically, from a separate
-    /// thread that may block for long. One thread syncs each directory, so that many rolls at once do not flood the
-    /// disk.
+    /// thread that may block for a long time. One thread syncs each directory, so that many rolls at once do not flood
+    /// the disk.
     pub fn flush_sealed(&self) {
         let all = self.all_hosted().into_iter().chain(self.all_future_logs());
         let unflushed: Vec<_> = all.filter(|(_, hosted)| hosted.log.has_unflushed_segments()).collect();
@@ -122,7 +122,8 @@ impl LogManager {
         });
     }
 
-    /// Calls `work` for each online log. A disk failure takes its log directory offline.
+    /// Calls `work` for each log in an online directory, with true for future logs. A disk failure takes its log
+    /// directory offline.
     fn for_each_log(&self, work: impl Fn(&crate::log::Log, bool) -> Result<(), StorageError>) {
         let (current, future_logs) = (self.all_hosted(), self.all_future_logs());
         let all = current.iter().map(|it| (it, false)).chain(future_logs.iter().map(|it| (it, true)));

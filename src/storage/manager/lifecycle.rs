@@ -1,4 +1,4 @@
-//! Deletes logs, and closes all of them at the shutdown (`LogManager.asyncDelete`, `shutdown`).
+//! Deletes logs, and closes all of them at shutdown (`LogManager.asyncDelete`, `shutdown`).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -60,7 +60,7 @@ impl LogManager {
             }
             match log.close() {
                 Ok(()) => {}
-                // The next start recovers this log. The others of the directory are not affected.
+                // Corruption affects only this log: the directory stays online.
                 Err(error @ StorageError::Corrupt(_)) => tracing::warn!(partition = %at, %error, "not closed cleanly"),
                 Err(error) => {
                     dir.fail(format!("{at} could not be closed: {error}"));

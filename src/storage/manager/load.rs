@@ -1,4 +1,4 @@
-//! Opens all logs at the start, in parallel (`LogManager.loadLogs`).
+//! Opens all logs at startup, in parallel (`LogManager.loadLogs`).
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -21,9 +21,9 @@ pub struct LoadSummary {
     pub logs: usize,
     /// Number of logs that were recovered, after an unclean shutdown.
     pub recovered: usize,
-    /// Number of stray logs: the metadata does not have them, and they were renamed to `-stray`.
+    /// Number of stray logs: the metadata does not assign them to this broker, so they were renamed to `-stray`.
     pub strays: usize,
-    /// Number of future logs, whose copy continues.
+    /// Number of future logs whose moves are still in progress.
     pub future_logs: usize,
     /// The duration in milliseconds.
     pub took_ms: u64,
@@ -269,7 +269,8 @@ impl CheckpointOffsets {
         [&self.recovery, &self.start, &self.high_watermark, &self.cleaned].into_iter().flat_map(BTreeMap::keys)
     }
 
-    /// Reads all checkpoints. An unreadable one means a longer recovery, or deleted records that are visible again.
+    /// Reads all checkpoints. An unreadable checkpoint is treated as empty: recovery may take longer, or deleted
+    /// records may reappear.
     fn read(directory: &Directory) -> Self {
         let read = |name| {
             directory.checkpoints.read(name).unwrap_or_else(|error| {

@@ -8,18 +8,18 @@ const FUTURE: &str = "-future";
 /// Maximum length of a file name.
 const MAX_NAME_LENGTH: usize = 255;
 
-/// The content of a directory, by its name.
+/// The kind of a subdirectory of a log directory, as indicated by its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DirKind {
     /// The current log of a partition.
     Current(TopicPartition),
     /// A deleted log, to be removed.
     Deleted,
-    /// A log that the metadata did not have. Only the operator removes it.
+    /// A log that the metadata did not assign to this broker. Only the operator removes it.
     Stray,
     /// A future log (KIP-113).
     Future(TopicPartition),
-    /// No log.
+    /// Not a log, such as `lost+found`.
     Foreign,
 }
 

@@ -42,7 +42,7 @@ pub enum LogManagerError {
         dir: PathBuf,
         /// The cluster id in its `meta.properties`.
         found: ClusterId,
-        /// The cluster id of the directories before.
+        /// The cluster id of the preceding directories in `log.dirs`.
         expected: ClusterId,
     },
     /// Two directories have the same id: one is a link to the other, or a copy.

@@ -143,7 +143,7 @@ fn other(entry: &DirEntryInfo, end: Offset) -> io::Result<Option<Problem>> {
     Ok(None)
 }
 
-/// Returns no entries for an index that does not exist: the next start rebuilds it.
+/// Treats a missing index as empty: the broker rebuilds it at startup.
 fn if_there<T>(entries: io::Result<Vec<T>>) -> io::Result<Vec<T>> {
     match entries {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),

@@ -41,7 +41,7 @@ fn a_closed_log_has_no_problems() {
 }
 
 #[test]
-fn damaged_files_are_named() {
+fn damaged_files_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = write(&dir);
     let log = File::open_rw(path.join("00000000000000000000.log")).unwrap();
@@ -56,7 +56,7 @@ fn damaged_files_are_named() {
 }
 
 #[test]
-fn checkpoints_beyond_the_end_are_named() {
+fn checkpoints_beyond_the_end_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = write(&dir);
     let offsets = Offsets::from([(TopicPartition::new("orders", 0), Offset(51))]);

@@ -1,4 +1,4 @@
-//! The metrics in a PushTelemetry request: OTLP's `MetricsData` in Protobuf, perhaps compressed.
+//! The metrics in a PushTelemetry request: OTLP's `MetricsData` in Protobuf, optionally compressed.
 //!
 //! Messages are parsed in place, and values beyond the per-client series limit are dropped. A generic decoder would
 //! allocate every message first, which takes a hundred times the payload size if most messages are empty.
@@ -11,11 +11,11 @@ use model::batch::compression::decompress;
 use super::{MAX_SERIES, Push};
 use crate::Kind;
 
-/// A payload may be this many times larger when it is decompressed.
+/// The maximum size of a decompressed payload, as a multiple of `telemetry.max.bytes`.
 const MAX_EXPANSION: usize = 10;
-/// Limit for the length of a name or label, in characters.
+/// The maximum length of a name or label, in characters.
 const MAX_TEXT: usize = 200;
-/// Limit for the labels of a value. Values with more are dropped.
+/// The maximum number of labels per data point. Data points with more are dropped.
 const MAX_LABELS: usize = 16;
 /// `AggregationTemporality.DELTA`.
 const DELTA: u64 = 1;
@@ -98,8 +98,8 @@ fn read_metric(metric: &[u8], points: &mut Vec<DataPoint>) -> Option<()> {
 
 type Labels = Vec<(String, String)>;
 
-/// Returns the labels and the value of a `NumberDataPoint`. The inner `None` is for one without a value, or with too many
-/// labels.
+/// Returns the labels and the value of a `NumberDataPoint`. Returns `None` if it is malformed, and `Some(None)` if it
+/// has no value or too many labels.
 fn read_point(point: &[u8]) -> Option<Option<(Labels, f64)>> {
     let (mut value, mut labels, mut count) = (None, Labels::new(), 0);
     for_each_field(point, |field| {
@@ -148,7 +148,7 @@ fn read_attribute(attribute: &[u8]) -> Option<(String, String)> {
     Some((name, text))
 }
 
-/// Returns a name with the characters that Prometheus allows.
+/// Sanitizes a name for Prometheus: truncates it, and replaces invalid characters with `_`.
 fn prometheus_name(name: &str) -> String {
     let allowed = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
     let name: String = name.chars().take(MAX_TEXT).map(allowed).collect();

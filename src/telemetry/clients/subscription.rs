@@ -26,7 +26,7 @@ pub struct Subscription {
     pub metrics: Vec<String>,
     /// `interval.ms`: the time between two pushes.
     pub interval_ms: i32,
-    /// `match`: attributes of clients with the patterns that they must match. Kept as text to notice changes.
+    /// `match`: for each selector, the client attribute, the pattern's source (kept to detect changes), and its regex.
     patterns: Vec<(String, String, Regex)>,
 }
 
@@ -43,7 +43,7 @@ impl Subscription {
     /// Makes a subscription. `matches` has entries such as `client_id=billing.*`.
     ///
     /// # Errors
-    /// An entry is invalid; it is returned.
+    /// Returns the first invalid entry of `matches`.
     pub fn new(metrics: Vec<String>, interval_ms: i32, matches: &[String]) -> Result<Self, String> {
         let pattern = |entry: &String| {
             let (name, text) = entry.split_once('=').ok_or_else(|| entry.clone())?;

@@ -37,7 +37,7 @@ fn payload(metrics: &[u8]) -> Vec<u8> {
     field(1, &field(2, metrics))
 }
 
-/// Returns a data point with attributes of the value 1.
+/// Returns a data point whose attributes all have the value "1".
 fn point(value: f64, attributes: &[&str]) -> Vec<u8> {
     let attribute = |name: &&str| field(7, &[field(1, name.as_bytes()), field(2, &field(1, b"1"))].concat());
     let attributes: Vec<u8> = attributes.iter().flat_map(attribute).collect();
@@ -47,7 +47,7 @@ fn point(value: f64, attributes: &[&str]) -> Vec<u8> {
 fn metrics() -> Vec<u8> {
     let name = field(1, b"org.apache.kafka.producer.request.latency.avg");
     let latency = [name, field(5, &field(1, &point(2.5, &["node.id", ""])))].concat();
-    // A delta that only grows.
+    // A monotonic sum with delta temporality.
     let sum = [field(1, &point(10.0, &["node.id"])), vec![2 << 3, 1, 3 << 3, 1]].concat();
     let errors = [field(1, b"process.open.fds"), field(7, &sum)].concat();
     payload(&[field(2, &latency), field(2, &errors)].concat())

@@ -51,7 +51,7 @@ pub struct AddArgs {
     /// How resource names are matched: literal or prefixed.
     #[arg(long, value_name = "TYPE", value_parser = pattern_type)]
     resource_pattern_type: Option<PatternType>,
-    /// A principal that may do the operations, such as User:alice. May be repeated.
+    /// A principal that may perform the operations, such as User:alice. May be repeated.
     #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
     allow_principal: Vec<String>,
     /// A principal that is denied the operations. May be repeated.
@@ -181,7 +181,8 @@ impl FilterArgs {
         self.resources.resources().is_empty() && self.principal.is_empty()
     }
 
-    /// Returns the filters, one for each resource and principal.
+    /// Returns one filter per combination of resource and principal. `default` is the pattern type for named resources
+    /// if `--resource-pattern-type` is not given.
     pub fn filters(&self, default: PatternType) -> Vec<AclFilter> {
         let named = self.resources.resources().into_iter().map(|(kind, name)| (kind, Some(name.to_owned())));
         let mut resources: Vec<(ResourceType, Option<String>)> = named.collect();

@@ -52,7 +52,7 @@ fn resource(text: &str) -> Result<(ResourceType, String), String> {
 pub struct Decision {
     is_allowed: bool,
     reason: String,
-    /// The ACL that decides, if one does.
+    /// The deciding ACL; null for a super user, or if no ACL matches.
     acl: Option<ListedAcl>,
 }
 

@@ -1,4 +1,4 @@
-//! The security settings of a command, from a properties file of Kafka's clients.
+//! The security settings of a command, from a Kafka client properties file.
 
 use std::path::Path;
 use std::sync::Arc;

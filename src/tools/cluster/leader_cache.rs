@@ -6,7 +6,7 @@ use host::clock::Instant;
 use kafka_protocol::messages::MetadataResponse;
 use model::{TopicName, TopicPartition};
 
-/// Time for which a leader is used without a new lookup, in milliseconds.
+/// The time to live of a cached leader, in milliseconds.
 const MAX_AGE_MS: u64 = 1_000;
 
 /// The leader of each partition, by topic.
@@ -21,7 +21,7 @@ struct TopicLeaders {
 }
 
 impl LeaderCache {
-    /// Replaces the topics that a response contains.
+    /// Replaces the cached leaders of the topics in a response.
     pub fn update(&mut self, response: &MetadataResponse, now: Instant) {
         for topic in &response.topics {
             let Some(name) = &topic.name else { continue };

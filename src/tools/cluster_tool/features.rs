@@ -18,9 +18,9 @@ use crate::report::{Report, Table};
 pub enum Command {
     /// Lists the features with their levels.
     List,
-    /// Raises levels. Nodes of older versions cannot join the cluster afterwards.
+    /// Raises feature levels. Nodes of older versions cannot join the cluster afterwards.
     Upgrade(ChangeArgs),
-    /// Lowers levels.
+    /// Lowers feature levels.
     Downgrade {
         #[command(flatten)]
         change: ChangeArgs,
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_has_the_levels_of_its_new_clusters() {
+    fn a_release_selects_its_default_feature_levels() {
         let release_version = metadata_version("4.1").ok();
         let args = ChangeArgs { metadata: None, feature: Vec::new(), release_version, dry_run: false };
         let levels = levels(&args).unwrap();

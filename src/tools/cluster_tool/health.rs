@@ -87,7 +87,7 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     })
 }
 
-const START_VOTERS: &str = "start the controllers that do not run: a majority is needed";
+const START_VOTERS: &str = "start the controllers that are down: a majority is needed";
 
 fn quorum_problems(quorum: &quorum::Quorum) -> Vec<Problem> {
     if quorum.leader < 0 {
@@ -97,8 +97,8 @@ fn quorum_problems(quorum: &quorum::Quorum) -> Vec<Problem> {
     let late = voters.filter(|voter| voter.lag_ms.is_none_or(|lag| lag > MAX_VOTER_LAG_MS));
     let problem = |voter: &quorum::QuorumNode| {
         let message = match voter.lag_ms {
-            Some(lag_ms) => format!("lacks {} records, and the latest ones for {} s", voter.lag, lag_ms / 1000),
-            None => "has not had the latest metadata since the active controller started".to_owned(),
+            Some(lag_ms) => format!("is {} records behind, and was last caught up {} s ago", voter.lag, lag_ms / 1000),
+            None => "has not caught up since the active controller started".to_owned(),
         };
         problem(format!("controller {}", voter.id), message, "start it, or check its log and its connection")
     };

@@ -1,4 +1,4 @@
-//! `ottla cluster quorum`, also for other commands that need the state of the quorum.
+//! `ottla cluster quorum`, and the quorum state that other commands use.
 
 use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -34,7 +34,7 @@ pub struct QuorumNode {
     pub role: Role,
     /// The log end offset; -1 if it is unknown.
     pub log_end_offset: i64,
-    /// The number of records that it lacks.
+    /// The number of records by which the node is behind the leader.
     pub lag: i64,
     /// The time since the node was last caught up, in milliseconds. Unknown if it never was.
     pub lag_ms: Option<i64>,

@@ -28,7 +28,7 @@ struct Difference {
     values: [Option<String>; 2],
 }
 
-/// A configuration beside its default.
+/// A configuration value together with its default.
 #[derive(Debug)]
 pub struct ComparedConfig {
     /// The key.
@@ -39,7 +39,7 @@ pub struct ComparedConfig {
     pub default: Option<String>,
     /// Kafka's name of the source, such as `DYNAMIC_TOPIC_CONFIG`.
     pub source: &'static str,
-    /// True if it has not been set.
+    /// True if the default applies.
     pub is_default: bool,
     /// True if changing it requires editing `server.properties` and restarting.
     pub is_read_only: bool,
@@ -128,7 +128,7 @@ fn default(kind: ResourceType, config: &DescribeConfigsResourceResult) -> Option
     }
 }
 
-/// Returns the keys with different values on both sides.
+/// Returns the keys whose values differ between the two sides.
 fn differences(left: &Values, right: &Values) -> Vec<Difference> {
     let mut keys: Vec<&String> = left.keys().chain(right.keys()).collect();
     keys.sort_unstable();

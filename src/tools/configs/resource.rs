@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
 use crate::protocol::string;
 
-/// The number of resources in one request.
+/// The maximum number of resources per DescribeConfigs request.
 const RESOURCES_PER_REQUEST: usize = 500;
 
 /// Values by key.
@@ -79,7 +79,7 @@ impl fmt::Display for Resource {
     }
 }
 
-/// Returns the configurations of each resource, with sources and synonyms. `keys` limits them.
+/// Returns the configurations of each resource, with sources and synonyms. Returns only `keys`, if given.
 ///
 /// # Errors
 /// A resource does not exist, or the client may not describe it.
@@ -119,7 +119,7 @@ pub async fn describe_all(
     Ok(described)
 }
 
-/// Returns the values of each resource. Unknown and secret ones are missing.
+/// Returns the configuration values of each resource, omitting null and secret values.
 ///
 /// # Errors
 /// As for [`describe_all`].

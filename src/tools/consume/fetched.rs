@@ -11,14 +11,14 @@ use model::{ProducerId, TopicPartition};
 use super::format::ConsumedRecord;
 use crate::error::ToolError;
 
-/// The largest batch after decompression.
+/// The maximum decompressed size of a batch.
 const MAX_BATCH_BYTES: usize = 1 << 30;
 
 /// Records of a partition that were fetched and not printed yet.
 #[derive(Debug)]
 pub struct Fetched {
     pub partition: TopicPartition,
-    /// The offsets to print. Batches may begin before them and end after them.
+    /// The offsets to print. Batches may extend beyond this range at either end.
     pub range: Range<i64>,
     pub records: Bytes,
     /// The aborted transactions among the records, for `read_committed`.
@@ -26,10 +26,10 @@ pub struct Fetched {
 }
 
 impl Fetched {
-    /// Calls `visit` for each record, without markers and records of aborted transactions.
+    /// Calls `visit` for each record, skipping transaction markers and records of aborted transactions.
     ///
     /// # Errors
-    /// The records are damaged.
+    /// The records are corrupt.
     pub fn visit(self, visit: &mut impl FnMut(ConsumedRecord<'_>)) -> Result<(), ToolError> {
         let Self { partition, range, records, aborted } = self;
         let mut aborted = AbortedTransactions::new(aborted);
@@ -61,7 +61,7 @@ impl Fetched {
     }
 }
 
-/// The error for records that are damaged.
+/// Returns the error for corrupt records.
 pub fn damaged(partition: &TopicPartition, error: BatchError) -> ToolError {
     ToolError::Connection(format!("partition {partition}: {error}"))
 }

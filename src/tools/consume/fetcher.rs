@@ -26,10 +26,10 @@ const MAX_WAIT_MS: i32 = 500;
 const MAX_BYTES: i32 = 16 << 20;
 /// The default fetch size per partition.
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
-/// Time without any response before the command fails.
+/// The time for which failed fetches are retried before the command fails.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 
-/// Call [`Fetcher::next`] until it returns [`Progress::Ended`].
+/// Fetches records from partition leaders. Call [`Fetcher::next`] until it returns [`Progress::Ended`].
 pub struct Fetcher {
     cluster: Cluster,
     is_read_committed: bool,
@@ -37,7 +37,7 @@ pub struct Fetcher {
     max_partition_bytes: i32,
     /// The partitions that have not reached their end.
     partitions: BTreeMap<TopicPartition, Partition>,
-    /// The leaders of all partitions of the topics, and the ids of the topics.
+    /// The leader of each partition; -1 if it has none.
     leaders: BTreeMap<TopicPartition, i32>,
     ids: BTreeMap<TopicName, Uuid>,
     idle: BTreeMap<i32, Connection>,
@@ -66,7 +66,7 @@ pub enum Progress {
     Ended,
 }
 
-/// A leader has responded.
+/// A completed fetch: the leader's node id, the connection, and the response or error.
 struct Event(i32, Connection, Result<FetchResponse, ToolError>);
 
 impl Fetcher {
@@ -138,7 +138,7 @@ impl Fetcher {
     /// Waits for the next response and calls `visit` for its records.
     ///
     /// # Errors
-    /// The client may not read a partition, or its records are damaged. No leader has responded for two minutes.
+    /// The client may not read a partition, its records are corrupt, or no leader has responded for two minutes.
     pub async fn next(&mut self, mut visit: impl FnMut(ConsumedRecord<'_>)) -> Result<Progress, ToolError> {
         if self.partitions.is_empty() {
             return Ok(Progress::Ended);
@@ -246,7 +246,7 @@ impl Fetcher {
             .with_topics(leaders::by_topic(partitions.iter().copied()).into_iter().map(topic).collect())
     }
 
-    /// Advances the partitions of a response, and returns their records.
+    /// Advances the fetch offsets of the partitions in a response, and returns their records.
     async fn accept(&mut self, response: FetchResponse) -> Result<Vec<Fetched>, ToolError> {
         error::check(response.error_code, None).or_else(|error| self.retry(error))?;
         let topics = response.responses.into_iter().flat_map(|topic| {
@@ -295,7 +295,7 @@ impl Fetcher {
         Ok(fetched)
     }
 
-    /// Returns the name of a topic. New versions of the response have only its id.
+    /// Returns the name of a topic. Newer response versions carry only the topic id.
     fn name(&self, topic: &FetchableTopicResponse) -> TopicName {
         let by_id = self.ids.iter().find(|(_, id)| id.0 == topic.topic_id && topic.topic.is_empty());
         by_id.map_or_else(|| topic.topic.as_str().into(), |(name, _)| name.clone())

@@ -24,11 +24,11 @@ pub struct ConsumedRecord<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Format {
     Text(Vec<Part>),
-    /// One JSON object in each line.
+    /// One JSON object per line.
     Json,
 }
 
-/// A part of the text for a record.
+/// A literal or placeholder in a format string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
     Literal(Bytes),
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_are_base64_in_json() {
+    fn binary_data_is_base64_in_json() {
         let expected = r#"{"topic":"orders","partition":2,"offset":7,"timestamp_ms":9,"key":{"base64":"/w=="},"#
             .to_owned()
             + r#""value":"é","headers":[{"name":"a","value":"1"},{"name":"b","value":null}]}"#

@@ -34,19 +34,19 @@ pub struct GroupConsumer {
     group: String,
     member: Member,
     fetcher: Fetcher,
-    /// The position in partitions without a committed offset.
+    /// The start position for partitions without a committed offset.
     from: Position,
     is_read_committed: bool,
-    /// The term of the last assignment.
+    /// The `Assignment::term` of the last assignment, which changes whenever the member is removed and rejoins.
     term: u32,
-    /// The offsets after the printed records of each partition that this member owns.
+    /// The offset of the next record to print, for each partition that this member owns.
     positions: BTreeMap<TopicPartition, i64>,
     committed: BTreeMap<TopicPartition, i64>,
     committed_at: Instant,
 }
 
 impl GroupConsumer {
-    /// Makes a consumer. The fetcher has no partitions yet.
+    /// Creates a consumer. The fetcher has no partitions yet.
     pub fn new(group: String, member: Member, mut fetcher: Fetcher, from: Position, is_read_committed: bool) -> Self {
         fetcher.set_restart(from);
         Self {
@@ -83,7 +83,7 @@ impl GroupConsumer {
         consumed.and(left).map(|()| Report::printed())
     }
 
-    /// Prints records. May be cancelled: a record counts as read only after it was printed.
+    /// Prints records. Cancel safe: a record counts as read only after it was printed.
     async fn consume(&mut self, mut left: u64, format: &Format) -> Result<(), ToolError> {
         let mut out = Vec::new();
         while left > 0 {
@@ -140,7 +140,7 @@ impl GroupConsumer {
                     self.positions.extend(starts);
                     new.clear();
                 }
-                // A leader is being elected, or a transaction with offsets has not ended.
+                // A leader is being elected, or a transactional offset commit is pending.
                 Err(error) if error.is_transient() && failing_since.elapsed_ms() < RETRY_TIMEOUT_MS => {
                     host::task::sleep(RETRY_INTERVAL).await;
                 }
@@ -179,7 +179,7 @@ impl GroupConsumer {
     }
 }
 
-/// Notes the offset after a record. Records come in runs of one partition.
+/// Stores the offset after `record` in `last`. Records arrive grouped by partition, so only the final entry is checked.
 fn advance(last: &mut Vec<(TopicPartition, i64)>, record: &ConsumedRecord<'_>) {
     let next = record.offset + 1;
     match last.last_mut() {

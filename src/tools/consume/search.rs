@@ -27,7 +27,7 @@ pub struct Search {
     pub before: Position,
     /// Only records with exactly this key.
     pub key: Option<Vec<u8>>,
-    /// Only records that have these bytes in their key or value.
+    /// Only records whose key or value contains these bytes.
     pub text: Option<Vec<u8>>,
     /// The largest number of records to return.
     pub limit: usize,
@@ -35,7 +35,7 @@ pub struct Search {
     pub max_field_bytes: usize,
     /// The maximum number of headers returned per record.
     pub max_headers: usize,
-    /// The search ends after this time, even if it has not found enough.
+    /// The search ends after this time, even if it has found fewer than `limit` records.
     pub timeout: Duration,
 }
 
@@ -61,13 +61,13 @@ pub struct FoundRecord {
     pub offset: i64,
     /// Milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
-    /// The start of the key.
+    /// The key, truncated to `Search::max_field_bytes`.
     pub key: Option<Bytes>,
-    /// The start of the value; `None` for a tombstone.
+    /// The value, truncated to `Search::max_field_bytes`; `None` for a tombstone.
     pub value: Option<Bytes>,
     /// The length of the whole value, in bytes.
     pub value_bytes: usize,
-    /// The first headers.
+    /// The headers, at most `Search::max_headers` of them.
     pub headers: Vec<FoundHeader>,
 }
 
@@ -76,11 +76,11 @@ pub struct FoundRecord {
 pub struct FoundHeader {
     /// Its name.
     pub name: String,
-    /// The start of its value.
+    /// Its value, truncated to `Search::max_field_bytes`.
     pub value: Option<Bytes>,
 }
 
-/// Searches a topic backwards, in windows that double, until enough records match.
+/// Searches a topic backwards, in offset windows that double in size, until enough records match.
 ///
 /// # Errors
 /// The topic does not exist, a partition has no leader, or the client may not read it.
@@ -92,7 +92,7 @@ pub async fn search(mut cluster: Cluster, search: &Search) -> Result<SearchResul
     let has_condition = search.key.is_some() || finder.is_some();
     let mut window = if has_condition { FIRST_WINDOW } else { search.limit as i64 };
     let deadline = monotonic().plus(search.timeout);
-    // Sorted by age, so that the oldest ones can be dropped.
+    // Keyed by (timestamp, offset, partition), so that the oldest matches can be dropped.
     let mut newest = BTreeMap::<(i64, i64, i32), FoundRecord>::new();
     let mut found = SearchResult::default();
     while newest.len() < search.limit && monotonic() < deadline {

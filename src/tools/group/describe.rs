@@ -83,7 +83,7 @@ pub struct PartitionOffset {
     pub end_offset: Option<i64>,
     /// The number of offsets from the committed one to the high watermark. Includes records of open transactions.
     pub lag: Option<i64>,
-    /// The id of the member that has the partition.
+    /// The id of the member to which the partition is assigned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
 }
@@ -97,7 +97,7 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
     Ok(Report::new(text, &DescribedGroups { groups }))
 }
 
-/// Describes groups by name; without names, all of them.
+/// Describes the named groups, or all groups if `names` is empty.
 ///
 /// # Errors
 /// A group does not exist, or the client may not see it.

@@ -20,8 +20,8 @@ use crate::protocol::string;
 /// The bytes to fetch from a partition of which only one record is needed: the default `batch.size` of producers.
 const FIRST_RECORD_BYTES: i32 = 16 << 10;
 
-/// Returns the number of records that each group has not committed yet, of one topic or of all. Groups without committed
-/// offsets, or that the client may not see, are missing. The lag is `None` if no partition has a leader.
+/// Returns each group's total lag in records, on `topic` or on all topics. Groups without committed offsets, or that
+/// the client may not see, are omitted. The lag is `None` if no partition has a leader.
 ///
 /// # Errors
 /// A broker cannot be reached.
@@ -56,9 +56,9 @@ pub async fn lags(
     Ok(with_offsets.map(|(name, offsets)| (name.clone(), sum(offsets))).collect())
 }
 
-/// Returns for each partition the timestamp of the first record that a group has not committed yet, in milliseconds since
-/// the Unix epoch. Partitions without such a record are missing. So are those that were not read before the timeout or
-/// the first error, such as a topic that the client may not read.
+/// Returns for each partition the timestamp of the first record that a group has not committed yet, in milliseconds
+/// since the Unix epoch. Partitions without such a record are omitted. So are those that were not read before the
+/// timeout or the first error, such as a topic that the client may not read.
 pub async fn first_unread_timestamps(
     cluster: Cluster,
     offsets: &[PartitionOffset],
@@ -81,7 +81,7 @@ pub async fn first_unread_timestamps(
         }
     };
     let _ = host::task::timeout(timeout, read).await;
-    // -1 is a record without a timestamp.
+    // -1 means that the record has no timestamp.
     timestamps.retain(|_, timestamp| *timestamp >= 0);
     timestamps
 }

@@ -20,7 +20,7 @@ use target::Target;
 /// The options of `ottla group seek`.
 #[derive(Debug, clap::Args)]
 pub struct SeekArgs {
-    /// The name of the group. It may be new.
+    /// The name of the group. It need not exist yet.
     #[arg(add = completion::groups())]
     group: String,
     /// Topics, or some of their partitions; by default, all partitions with a committed offset.
@@ -50,10 +50,10 @@ pub struct NewOffsets {
 struct NewOffset {
     topic: String,
     partition: i32,
-    /// The offset before; null if there was none.
+    /// The previously committed offset; null if there was none.
     old_offset: Option<i64>,
     new_offset: i64,
-    /// Why the offset was not committed.
+    /// The error, if the commit failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<ErrorReport>,
 }

@@ -11,7 +11,7 @@ pub enum Content {
     Metadata,
     Groups,
     Transactions,
-    /// The records of clients.
+    /// Client data, which is not decoded.
     Other,
 }
 
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_directory_decides_about_the_format() {
+    fn the_directory_determines_the_format() {
         let of = |dir: &str| Content::of(&Path::new("/data").join(dir).join("00000000000000000000.log"));
         assert_eq!(of("__cluster_metadata-0"), Content::Metadata);
         assert_eq!(of("__consumer_offsets-49"), Content::Groups);

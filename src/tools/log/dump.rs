@@ -1,4 +1,4 @@
-//! `ottla log dump`. It prints while it reads, since a segment may be larger than the memory.
+//! `ottla log dump`. The output is streamed, since a segment may not fit in memory.
 
 use std::io::{self, BufWriter, StdoutLock, Write as _};
 use std::ops::ControlFlow;
@@ -28,10 +28,10 @@ pub struct DumpArgs {
     offset: i64,
 }
 
-/// The largest size of the records of a batch, in bytes.
+/// The maximum decompressed size of a batch, in bytes.
 const MAX_RECORDS: usize = i32::MAX as usize;
 
-/// Prints lines, or one JSON object in each.
+/// Prints each line as text or as a JSON object.
 struct Output {
     as_json: bool,
     out: BufWriter<StdoutLock<'static>>,
@@ -64,7 +64,7 @@ pub fn dump(args: &DumpArgs, as_json: bool) -> Result<Report, ToolError> {
     Ok(Report::printed().failed_if(!is_valid))
 }
 
-/// Prints a file. Returns false if it is damaged.
+/// Prints a file. Returns false if it is corrupt.
 fn dump_file(path: &Path, args: &DumpArgs, output: &mut Output) -> io::Result<bool> {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let base = inspect::parse_file_name(name).map_or(Offset(0), |(offset, _)| offset);
@@ -115,7 +115,7 @@ fn dump_batches(path: &Path, args: &DumpArgs, output: &mut Output) -> io::Result
     Ok(is_valid && error.is_none())
 }
 
-/// Why the records of a batch are not printed.
+/// An error that stops the printing of a batch's records.
 enum Stop {
     Output(io::Error),
     Batch(BatchError),

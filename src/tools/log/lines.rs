@@ -41,9 +41,9 @@ impl Display for Line {
 pub struct BatchLine {
     base_offset: i64,
     last_offset: i64,
-    /// Its place in the file, in bytes.
+    /// The byte position in the file.
     position: u64,
-    /// In bytes.
+    /// The size in bytes.
     size: usize,
     /// The number of records.
     count: i32,

@@ -1,4 +1,4 @@
-//! Executes plans: starts the moves, waits for their end, and throttles them meanwhile.
+//! Executes reassignment plans: sets the throttle, starts the moves, and waits for them to complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -32,17 +32,17 @@ pub struct ExecuteArgs {
     no_wait: bool,
 }
 
-/// Interval between requests for the state of moves.
+/// The polling interval for reassignments in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Time without any response before the command fails. The moves continue.
+/// The time for which failed polls are retried before the command fails. The moves continue.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The time allowed for a metadata change to reach every broker.
 const METADATA_DELAY: Duration = Duration::from_secs(5);
 
-/// Executes a plan, as the options say.
+/// Executes a reassignment plan and any log directory moves.
 ///
 /// # Errors
-/// The broker does not respond, or the throttle cannot be set. Errors of single partitions are in the report.
+/// The broker does not respond, or the throttle cannot be set. Per-partition errors are in the report.
 pub async fn execute(
     cluster: &mut Cluster,
     mut plan: Plan,
@@ -72,7 +72,7 @@ pub async fn execute(
     Ok(report(&plan, &dir_moves, state, &errors, args.dry_run))
 }
 
-/// Waits for the end of the moves that were started, and adds the errors of those that were stopped.
+/// Waits for the started moves to complete, and adds an error for each move that was cancelled or superseded.
 async fn wait_for_all(
     cluster: &mut Cluster,
     plan: &[Move],
@@ -89,7 +89,7 @@ async fn wait_for_all(
     Ok(())
 }
 
-/// Starts the moves, or cancels them. Returns the errors of single partitions.
+/// Starts the moves, or cancels them. Returns the per-partition errors.
 pub async fn alter(
     cluster: &mut Cluster,
     plan: &[Move],
@@ -153,8 +153,8 @@ pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError>
     }
 }
 
-/// Returns the partitions whose move was cancelled or superseded. The broker's metadata may show the new replicas only
-/// shortly after the move completes.
+/// Returns the partitions whose move was cancelled or superseded. Retries for up to `METADATA_DELAY`, because the
+/// broker's metadata may still be stale when a move completes.
 async fn overtaken(cluster: &mut Cluster, plan: &[Move]) -> Result<BTreeMap<Key, ToolError>, ToolError> {
     let deadline = monotonic().plus(METADATA_DELAY);
     loop {

@@ -27,7 +27,8 @@ pub struct DirMove {
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts the moves. New replicas are created in the directory at once. Returns the errors.
+/// Starts the moves, and returns the errors of those that failed to start. A replica that does not exist yet is created
+/// directly in the target directory.
 pub async fn start(cluster: &mut Cluster, moves: &[DirMove]) -> BTreeMap<DirMove, ToolError> {
     let mut errors = BTreeMap::new();
     let deadline = monotonic().plus(START_TIMEOUT);
@@ -65,7 +66,7 @@ async fn start_one(cluster: &mut Cluster, wanted: &DirMove) -> Result<(), ToolEr
     results.try_for_each(|partition| error::check(partition.error_code, None))
 }
 
-/// Waits for the end of the moves. Returns the errors of those that were stopped.
+/// Waits for the moves to complete. Returns an error for each replica that does not end up in its target directory.
 pub async fn wait(cluster: &mut Cluster, moves: &[DirMove]) -> Result<BTreeMap<DirMove, ToolError>, ToolError> {
     let mut errors = BTreeMap::new();
     for wanted in moves {

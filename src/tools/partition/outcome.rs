@@ -1,4 +1,4 @@
-//! The output of moves.
+//! The output of `ottla partition move` and `ottla broker drain`.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ pub struct Errors {
     pub dir_moves: BTreeMap<DirMove, ToolError>,
 }
 
-/// A topic and the number of a partition.
+/// A topic name and partition number.
 pub type Key = (String, i32);
 
 /// Returns the partition of a move.
@@ -75,7 +75,7 @@ pub fn key(planned: &Move) -> Key {
     (planned.topic.clone(), planned.partition)
 }
 
-/// Returns the output of a plan.
+/// Builds the report for a plan. `state` applies to every move that has no error.
 pub fn report(plan: &[Move], dir_moves: &[DirMove], state: MoveState, errors: &Errors, is_dry_run: bool) -> Report {
     let mut table = Table::new(["TOPIC", "PARTITION", "FROM", "TO", "STATE"]);
     let outcome = |error: Option<&ToolError>| {

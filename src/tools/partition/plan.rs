@@ -12,10 +12,10 @@ pub type Brokers = BTreeMap<i32, Option<String>>;
 pub struct Move {
     pub topic: String,
     pub partition: i32,
-    /// The replicas without those that an earlier reassignment adds.
+    /// The current replicas, excluding any that a reassignment in progress is adding.
     pub from: Vec<i32>,
     pub to: Vec<i32>,
-    /// True if an earlier reassignment of the partition has not ended.
+    /// True if an earlier reassignment of the partition is still in progress.
     pub is_reassigning: bool,
 }
 
@@ -32,7 +32,7 @@ impl Move {
     }
 }
 
-/// The partitions that change.
+/// A reassignment plan, with one entry per partition. It may include partitions whose replicas do not change.
 pub type Plan = Vec<Move>;
 
 /// Plans replicas for `partitions`. Each replica on a `drained` broker moves to the least loaded of `brokers`,

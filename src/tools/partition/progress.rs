@@ -22,12 +22,12 @@ pub struct Progress<'a> {
 type Sizes = BTreeMap<(i32, String, i32), i64>;
 
 impl<'a> Progress<'a> {
-    /// Starts to show the progress of a plan. Without a plan, only the number of moves is shown.
+    /// Creates the progress display. With an empty plan, only the number of remaining moves is shown.
     pub fn new(plan: &'a [Move]) -> Self {
         Self { plan, is_shown: stderr().is_terminal() }
     }
 
-    /// Shows the number of partitions that are left, and the copied bytes.
+    /// Shows the number of partitions that are left, and the percentage copied.
     pub async fn show(&self, cluster: &mut Cluster, left: usize) {
         if self.is_shown {
             let (copied, total) = copied(self.plan, &sizes(cluster, self.plan).await);
@@ -36,7 +36,7 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// Removes the line.
+    /// Clears the progress line.
     pub fn end(&mut self) {
         if self.is_shown {
             eprint!("\r\x1b[K");
@@ -44,7 +44,7 @@ impl<'a> Progress<'a> {
     }
 }
 
-/// Returns how much of its new replicas each of these partitions has copied, in percent; `None` if it has no new ones, or
+/// Returns for each partition the percentage of its data copied to new replicas; `None` if there is nothing to copy, or
 /// the brokers do not respond.
 pub async fn percent_copied(cluster: &mut Cluster, partitions: &[&PartitionState]) -> Vec<Option<i64>> {
     let moves: Vec<Move> = partitions.iter().map(|partition| Move::new(partition, partition.target())).collect();

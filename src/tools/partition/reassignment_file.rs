@@ -44,7 +44,7 @@ impl ReassignmentFile {
     /// Reads a file.
     ///
     /// # Errors
-    /// The file cannot be read, is invalid, or has a partition twice.
+    /// The file cannot be read, is invalid, or lists a partition twice.
     pub fn read(path: &Path) -> Result<Self, ToolError> {
         let text = host::fs::read_to_string(path).map_err(|error| ToolError::file(path, error))?;
         let file: Self = serde_json::from_str(&text).map_err(|error| ToolError::file(path, error))?;
@@ -91,7 +91,7 @@ impl ReassignmentFile {
         self.partitions.iter().flat_map(of).collect()
     }
 
-    /// Returns the plan from the present replicas to those in the file.
+    /// Returns the plan from the current replicas to those in the file.
     ///
     /// # Errors
     /// A partition does not exist.

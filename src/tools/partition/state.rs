@@ -28,7 +28,7 @@ pub struct PartitionState {
     /// The replicas that a reassignment adds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub adding: Vec<i32>,
-    /// The replicas that a reassignment removes at its end.
+    /// The replicas that a reassignment removes on completion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removing: Vec<i32>,
 }
@@ -45,17 +45,17 @@ impl PartitionState {
         self.replicas.iter().filter(is_lagging).copied().collect()
     }
 
-    /// Returns true if a reassignment has not ended.
+    /// Returns true if a reassignment is in progress.
     pub fn is_reassigning(&self) -> bool {
         !(self.adding.is_empty() && self.removing.is_empty())
     }
 
-    /// Returns the replicas before the reassignment, or the present ones if there is none.
+    /// Returns the replicas before the reassignment, or the current replicas if there is none.
     pub fn original(&self) -> Vec<i32> {
         self.replicas.iter().filter(|id| !self.adding.contains(id)).copied().collect()
     }
 
-    /// Returns the replicas after the reassignment, or the present ones if there is none.
+    /// Returns the replicas after the reassignment, or the current replicas if there is none.
     pub fn target(&self) -> Vec<i32> {
         self.replicas.iter().filter(|id| !self.removing.contains(id)).copied().collect()
     }
@@ -97,7 +97,7 @@ pub async fn read(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Ve
     Ok(partitions.into_values().collect())
 }
 
-/// Returns the partitions that are being reassigned, with the replicas that are added and removed.
+/// Returns the partitions that are being reassigned, each with its `[adding, removing]` replicas.
 ///
 /// # Errors
 /// The client may not describe the cluster.

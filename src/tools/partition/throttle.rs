@@ -38,7 +38,7 @@ pub async fn set(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Result<(), 
     Ok(())
 }
 
-/// Removes the throttle from all brokers, and from the topics of a plan or all.
+/// Removes the throttle from all brokers, and from the topics in `plan` (all topics if it is `None`).
 ///
 /// # Errors
 /// As for [`set`].
@@ -60,8 +60,8 @@ pub async fn remove(cluster: &mut Cluster, plan: Option<&[Move]>) -> Result<(), 
     Ok(())
 }
 
-/// Returns the throttled replicas of each topic, as `PARTITION:BROKER`: the present ones, any of which may be the leader,
-/// and the new ones.
+/// Returns each topic's `[leader, follower]` throttled replicas, as `PARTITION:BROKER`. The leader throttle covers all
+/// current replicas, since any of them may lead; the follower throttle covers the new replicas.
 fn replicas(plan: &[Move]) -> BTreeMap<&str, [Vec<String>; 2]> {
     let mut topics: BTreeMap<&str, [Vec<String>; 2]> = BTreeMap::new();
     for planned in plan {

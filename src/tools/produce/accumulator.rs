@@ -18,7 +18,7 @@ const RECORD_OVERHEAD: usize = 32;
 pub struct Accumulator {
     settings: BatchSettings,
     batch_size: usize,
-    /// The partition for all records, if there is one.
+    /// The partition for all records, if `--partition` is given.
     fixed: Option<usize>,
     /// The partition for records without a key, until its batch is full or taken.
     sticky: usize,
@@ -57,7 +57,7 @@ impl Accumulator {
         }
     }
 
-    /// Sets the number of partitions, and the producer of all batches if they are idempotent.
+    /// Sets the partition count, the `first` sticky partition and, for an idempotent producer, its id and epoch.
     pub fn start(&mut self, partitions: usize, first: usize, producer: Option<(ProducerId, ProducerEpoch)>) {
         self.partitions.resize_with(partitions, Partition::default);
         self.sticky = first;
@@ -94,7 +94,7 @@ impl Accumulator {
         Ok(())
     }
 
-    /// Returns the partition for all records, if there is one.
+    /// Returns the partition given with `--partition`, if any.
     pub fn fixed(&self) -> Option<i32> {
         self.fixed.and_then(|partition| i32::try_from(partition).ok())
     }
@@ -105,7 +105,8 @@ impl Accumulator {
         self.partitions.get(at).is_some_and(|partition| !partition.ready.is_empty() || partition.open.is_some())
     }
 
-    /// Takes the next batch of a partition, full or not. Then records without a key go to the next partition.
+    /// Takes the next batch of a partition, full or not. If this is the sticky partition, the next partition becomes
+    /// sticky.
     ///
     /// # Errors
     /// The batch cannot be compressed.

@@ -1,4 +1,4 @@
-//! Makes records from lines (`LineMessageReader`).
+//! Parses lines into records (`LineMessageReader`).
 
 use bytes::Bytes;
 use model::batch::Header;
@@ -18,7 +18,7 @@ pub struct LineReader {
     line: u64,
 }
 
-/// A record before it has a partition.
+/// A record that has not been assigned to a partition yet.
 #[derive(Debug, PartialEq, Eq)]
 pub struct NewRecord<'a> {
     pub key: Option<&'a [u8]>,

@@ -54,9 +54,9 @@ pub struct Sender {
 enum Event {
     /// Input was read.
     Read(Source, io::Result<Vec<u8>>),
-    /// A leader has responded to a request with these batches.
+    /// A Produce request completed: the leader's node id, the connection, the batches by partition, and the result.
     Responded(i32, Box<Connection>, BTreeMap<i32, ReadyBatch>, Result<ProduceResponse, ToolError>),
-    /// The leaders may have changed.
+    /// The retry backoff has elapsed: refresh the leaders and send again.
     Retry,
 }
 
@@ -97,7 +97,7 @@ impl Sender {
     /// Sends all records of the input.
     ///
     /// # Errors
-    /// A line is invalid: the records before it were sent. The topic rejects a record, or no leader accepts it in time.
+    /// A line is invalid (the records before it are still sent), a broker rejects a batch, or delivery times out.
     pub async fn run(mut self, source: Source, mut lines: LineReader) -> Result<Vec<ProducedPartition>, ToolError> {
         let mut source = Some(source);
         let mut is_reading = false;
@@ -142,7 +142,7 @@ impl Sender {
         invalid.map_or(Ok(self.written.into_values().collect()), Err)
     }
 
-    /// Adds the records of the input. The inner error is that of an invalid line.
+    /// Adds the records of the input. The inner error reports an invalid line.
     fn append(&mut self, lines: &mut LineReader, input: &[u8]) -> Result<Result<(), String>, ToolError> {
         let timestamp = now();
         let mut failed = Ok(());

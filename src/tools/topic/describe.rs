@@ -74,7 +74,7 @@ pub struct DescribedPartition {
     pub isr: Vec<i32>,
     /// The offset of the first record; null if it is not known.
     pub start_offset: Option<i64>,
-    /// The high watermark: the offset of the next record that consumers will get.
+    /// The high watermark: the offset up to which consumers can read.
     pub end_offset: Option<i64>,
     /// The size of the leader's log.
     pub size_bytes: Option<i64>,
@@ -98,7 +98,7 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
 
 /// Describes a topic.
 ///
-/// `detailed` are the partitions whose offsets and sizes are requested.
+/// Offsets and sizes are looked up only for the partition numbers in `detailed`.
 ///
 /// # Errors
 /// The topic does not exist, or the client may not see it.

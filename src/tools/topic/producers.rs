@@ -1,4 +1,4 @@
-//! The clients that write to a topic. Only Ottla's brokers know them.
+//! The clients that write to a topic. Only Ottla's brokers track them.
 
 use std::collections::BTreeMap;
 
@@ -78,7 +78,7 @@ fn results(response: DescribeProducersResponse) -> Vec<(TopicPartition, i16, Vec
     results
 }
 
-/// Adds what a client writes to one broker.
+/// Adds the rates that one broker reports for a client to that client's totals.
 fn add(clients: &mut BTreeMap<[String; 3], TopicProducer>, producer: own_fields::TopicProducer) {
     let own_fields::TopicProducer {
         client_id, client_host, principal, records, bytes, interval_ms, last_write, ..

@@ -40,7 +40,7 @@ pub struct TerminateArgs {
     dry_run: bool,
 }
 
-/// Writes the marker that ends a transaction to its partition, in place of the coordinator.
+/// Writes an abort marker directly to the partition, bypassing the coordinator.
 pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, ToolError> {
     let partition = TopicPartition::new(args.topic.as_str(), args.partition);
     let open = producers::producers(cluster, [partition.clone()]).await?;

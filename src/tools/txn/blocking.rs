@@ -1,4 +1,4 @@
-//! `ottla txn blocking`: the open transactions that hold the last stable offsets of partitions back.
+//! `ottla txn blocking`: the open transactions that hold back the last stable offset of a partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -22,7 +22,8 @@ pub struct HangingArgs {
     max_transaction_timeout: i64,
 }
 
-/// Lists the open transactions that have no recent record, and whose coordinator does not know the partition.
+/// Lists the open transactions that have no recent record, and whose coordinator does not list the partition as part of
+/// them.
 pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, ToolError> {
     let selected: Vec<TopicPartition> = match args.partitions.as_slice() {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
@@ -32,7 +33,8 @@ pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, T
     Ok(producers::report(find(cluster, selected, latest).await?))
 }
 
-/// Returns the producers whose open transaction on a partition is hanging. Those with a record after `latest` are left out.
+/// Returns the producers whose open transaction on a partition is hanging. Skips producers that have written since the
+/// timestamp `latest`.
 ///
 /// # Errors
 /// A partition has no leader, or a coordinator does not respond.

@@ -2,7 +2,7 @@
 //! moves, and a network that loses, repeats and reorders messages.
 //!
 //! Afterwards no transaction may be open or torn: its records are all committed or all aborted, in every partition, as
-//! its producer was told.
+//! acknowledged to its producer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +27,7 @@ const TIMEOUT_MS: i32 = 5000;
 /// The number of a transaction, unique among all producers.
 type Txn = usize;
 
-/// A message between two nodes. Each may be lost, repeated or overtaken.
+/// A message between two nodes. Each may be lost, duplicated or reordered.
 #[derive(Clone, Debug)]
 enum Message {
     ToCoordinator(From, Request),
@@ -45,7 +45,7 @@ enum From {
     Partition(Box<Message>),
 }
 
-/// The progress of a client: the request that it repeats until it gets the response.
+/// The progress of a client: the request that it retries until it gets the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Init,
@@ -69,9 +69,9 @@ struct Client {
 #[derive(Clone, Debug, Default)]
 struct Known {
     partitions: BTreeSet<i32>,
-    /// The end that the client requested, once it did.
+    /// The outcome that the client requested (true to commit); `None` until it sends EndTxn.
     requested: Option<bool>,
-    /// True if the client got the response.
+    /// True if the client received a successful EndTxn response.
     is_acknowledged: bool,
 }
 
@@ -88,7 +88,7 @@ struct World {
     log: Vec<Record>,
     /// The number of committed records in the log.
     committed: usize,
-    /// The requests of the present coordinator.
+    /// The senders of the requests in flight at the current coordinator.
     requests: BTreeMap<Token, From>,
     coordinator_epoch: i32,
     next_producer_id: i64,
@@ -207,7 +207,7 @@ impl World {
         }
     }
 
-    /// Elects another coordinator, which loads the committed records. The others are lost.
+    /// Elects another coordinator, which loads the committed records. Uncommitted records are lost.
     fn fail_over(&mut self) {
         self.log.truncate(self.committed);
         let mut state = State::default();
@@ -223,7 +223,7 @@ impl World {
         self.event(Event::Loaded);
     }
 
-    /// Has a client send its present request, for the first time or again.
+    /// Sends or retries a client's current request.
     fn resend(&mut self, at: usize) {
         let client = &mut self.clients[at];
         let id = client.id.clone();
@@ -244,7 +244,7 @@ impl World {
         self.network.push(Message::ToCoordinator(From::Client(at, client.step), request));
     }
 
-    /// Starts the next transaction of a client, in partitions that follow from its number.
+    /// Starts the next transaction of a client, on partitions derived from the transaction's number.
     fn begin(&mut self, at: usize, producer: ProducerIdAndEpoch) {
         let txn = self.transactions.len();
         let client = &mut self.clients[at];

@@ -1,4 +1,4 @@
-//! A new coordinator has loaded records that may be lost again: it confirms nothing that depends on them.
+//! A new coordinator has loaded records that may still be lost: it acknowledges nothing that depends on them.
 
 use machine::Shard;
 use model::{ErrorCode, ProducerIdAndEpoch};

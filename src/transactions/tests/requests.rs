@@ -47,7 +47,7 @@ fn end_txn(version: TransactionVersion, epochs: &[i16]) -> String {
 }
 
 #[test]
-fn end_txn_of_version_2_is_repeatable() {
+fn end_txn_of_version_2_is_idempotent() {
     expect![[r#"
         Empty          abort  -1: PRODUCER_FENCED
         Empty          abort  +0: epoch +1, PrepareAbort

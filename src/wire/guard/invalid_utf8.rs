@@ -24,7 +24,7 @@ struct Replacer<'a> {
 }
 
 impl<'a> Replacer<'a> {
-    /// Takes a step of the walk and copies the bytes that it skipped.
+    /// Runs `step` and copies the input bytes that it consumed to the output.
     fn copy<T>(&mut self, step: impl FnOnce(&mut Walk<'a>) -> Result<T, Malformed>) -> Result<T, Malformed> {
         let before = self.walk.rest;
         let result = step(&mut self.walk)?;
@@ -123,7 +123,7 @@ mod tests {
         // Metadata v9, compact: one topic, three flags, no tags.
         let (bad, good) = (b"\x02\x03\xc3\x28\0\0\0\0\0".as_slice(), b"\x02\x05\xef\xbf\xbd(\0\0\0\0\0".as_slice());
         assert_eq!(replace_invalid_utf8(&request_shapes::Metadata, 9, bad).unwrap(), good);
-        // Fetch v12 with three empty lists and texts, and the cluster's id in a tag, which becomes longer as well.
+        // Fetch v12 with two empty lists and an empty rack. The cluster id is a tagged field, whose size must grow too.
         let fetch = |tags: &[u8]| [&[0; 25], b"\x01\x01\x01".as_slice(), tags].concat();
         let replacements = replace_invalid_utf8(&request_shapes::Fetch, 12, &fetch(b"\x01\0\x03\x03\xffc"));
         assert_eq!(replacements.unwrap(), fetch(b"\x01\0\x05\x05\xef\xbf\xbdc"));

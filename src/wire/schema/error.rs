@@ -1,4 +1,4 @@
-//! Errors of decoding and encoding.
+//! Decoding and encoding errors.
 
 /// Why bytes cannot be decoded as a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +36,7 @@ pub enum EncodeError {
     #[error("there is no version {0} of this message")]
     Version(i16),
     /// A field has a value, but does not exist in this version.
-    #[error("version {version} has no field {field}, which has a value")]
+    #[error("field {field} is set, but does not exist in version {version}")]
     NotInVersion {
         /// The field's name.
         field: &'static str,
@@ -47,6 +47,6 @@ pub enum EncodeError {
     #[error("a field that may not be null is null")]
     Null,
     /// A string of more than 32,767 bytes, or an array of more than 2^31-1 elements.
-    #[error("a text or array is too long")]
+    #[error("a string or array is too long")]
     TooLong,
 }

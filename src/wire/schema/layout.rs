@@ -26,10 +26,10 @@ pub struct Layout {
     pub name: &'static str,
     /// Kafka's `apiKey`; -1 if there is none.
     pub key: i16,
-    /// Its versions; all for a nested structure.
+    /// Its valid versions. A nested structure is valid in all versions.
     pub versions: Versions,
-    /// The versions with compact lengths and tagged fields (KIP-482); none for a nested structure, which follows its
-    /// message.
+    /// The versions with compact lengths and tagged fields (KIP-482); empty for a nested structure, which inherits them
+    /// from its message.
     pub flexible: Versions,
     /// Its fields, in encoding order.
     pub fields: &'static [Field],

@@ -4,7 +4,7 @@ use super::{Bytes, BytesMut, DecodeError, EncodeError, Message};
 use crate::schema;
 
 schema! {
-    /// Every feature once.
+    /// A message that uses each feature of `schema!` once.
     message Sample key 7, versions 0-3, flexible 2+ {
         id: i32, 0+;
         name: Option<String>, 0+, nullable 1+;
@@ -13,7 +13,7 @@ schema! {
         note: Option<String>, 2+, tag 1;
         whole: Option<Part>, 3+;
     }
-    /// A part.
+    /// A nested structure.
     struct Part {
         flag: bool, 0+;
         deep: Vec<String>, 3+, tag 0;

@@ -1,4 +1,4 @@
-//! A group member on the wire: it follows the protocol, with random failures.
+//! A group member that speaks the classic protocol directly, with random failures.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub struct Member<'a> {
     address: &'a str,
     group: &'a str,
     instance: Option<String>,
-    /// Constant, while the member id changes.
+    /// A name for the history that stays the same when the member id changes.
     name: String,
     rng: Rng,
     history: &'a GroupHistory,
@@ -110,7 +110,7 @@ impl<'a> Member<'a> {
             .with_protocols(vec![protocol.with_metadata(Bytes::from_static(SUBSCRIPTION))])
     }
 
-    /// Returns the new generation, or `None` if the member has to retry.
+    /// Returns the successful JoinGroup response, or `None` if the member has to retry.
     fn join(&mut self) -> Result<Option<JoinGroupResponse>> {
         let request = self.join_request();
         let joined = self.connection()?.call(9, &request).context("joining")?;

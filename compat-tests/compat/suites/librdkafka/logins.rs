@@ -1,5 +1,5 @@
-//! librdkafka's tests of SASL, on three nodes: 0126 (OIDC), 0135 (new credentials) and 0142 (re-authentication). As a
-//! whole they need share groups, so all their parts without a share consumer are selected by name.
+//! librdkafka's tests of SASL, on three nodes: 0126 (OIDC), 0135 (new credentials) and 0142 (re-authentication). The
+//! full tests need share groups, so the subtests without a share consumer are selected by name.
 
 use std::process::Command;
 
@@ -12,7 +12,7 @@ use crate::compat::options::Options;
 use crate::kit::authorization_server::{AUDIENCE, AuthorizationServer, PACKAGE, SECRET, VALIDATOR};
 use crate::kit::{Cluster, Layout, jars};
 
-/// Parts of tests: the number of the test, the start of the names of its functions, and the number of their calls.
+/// Subtests to run: the test's number, the prefix of the function names, and the number of expected passes.
 type Parts = [(&'static str, &'static str, usize)];
 
 const SCRAM: &Parts = &[
@@ -84,7 +84,7 @@ fn with_tokens(layout: Layout) -> Layout {
         .with("connections.max.reauth.ms", "20000")
 }
 
-/// Starts a cluster and runs the parts. `client` has the lines for the configuration of their clients.
+/// Starts a cluster and runs the parts. `client` holds additional lines for the clients' configuration.
 fn run_parts(
     harness: &Harness,
     name: &str,

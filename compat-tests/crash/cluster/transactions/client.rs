@@ -1,4 +1,4 @@
-//! Requests to leaders and coordinators, which are found and tried again until they respond.
+//! Sends requests to leaders and coordinators, rediscovering them and retrying until they respond.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::raw::{Connection, admin};
 /// Response timeout, as short as that of the other clients: a paused node does not respond.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Errors that are retried: leaders and coordinators that move or load, replicas that are missing, a previous
-/// transaction that is not complete, and offsets of a transaction that is not.
+/// transaction that is not complete, and offsets that are pending in an open transaction.
 const RETRIABLE: [i16; 16] = [3, 5, 6, 7, 8, 9, 13, 14, 15, 16, 19, 20, 51, 56, 74, 88];
 
 /// Receiver of a request.
@@ -35,7 +35,7 @@ pub enum Receiver {
 pub struct Reply<T> {
     pub response: T,
     pub code: i16,
-    /// An earlier attempt failed. The broker may have processed it nevertheless.
+    /// True if an earlier attempt failed. The broker may have processed it nevertheless.
     pub is_retry: bool,
 }
 
@@ -72,7 +72,7 @@ impl<'a> Client<'a> {
                 Ok(response) => anyhow::anyhow!("error {}", code(&response)),
                 Err(error) => error,
             };
-            // Only a finished previous transaction is worth waiting for on the same connection.
+            // Only CONCURRENT_TRANSACTIONS is retried on the same connection.
             if !why.to_string().ends_with("error 51") {
                 self.connections.remove(&to);
                 self.metadata_client.skip_node();
@@ -86,7 +86,7 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Sends a request without waiting for its response, as a client that crashes.
+    /// Sends a request without waiting for its response, like a client that crashes.
     pub fn send_and_disconnect<R: Request>(&mut self, to: Receiver, version: i16, request: &R) {
         if let Ok(mut frame) = crate::raw::connection::frame(0, version, request)
             && let Ok(connection) = self.connection(to)

@@ -26,7 +26,7 @@ const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];
 const CONTROL: i16 = 0x20;
 const TRANSACTIONAL: i16 = 0x10;
 
-/// Consumes until the test is over and nothing is left. A fault ends it.
+/// Consumes until the test is over and nothing is left. Stops early on a fault.
 pub fn run(run: &TestRun, mut view: View) -> View {
     let mut metadata_client = MetadataClient::new(run, usize::try_from(view.partition).unwrap_or_default());
     let mut next = 0;
@@ -43,7 +43,7 @@ pub fn run(run: &TestRun, mut view: View) -> View {
     }
 }
 
-/// Consumes from a leader. Returns false if there is another one.
+/// Consumes from the current leader. Returns true when done, false if the leader must be looked up again.
 fn with_leader(
     run: &TestRun,
     view: &mut View,

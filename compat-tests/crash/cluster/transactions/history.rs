@@ -1,4 +1,4 @@
-//! The history of transactional producers and of the partitions that they wrote to, and its verification: a pure function.
+//! The history of transactional producers and their partitions, and a pure function that verifies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,12 +24,12 @@ pub struct Transaction {
     pub number: u64,
     /// Number of records that were sent to each partition.
     pub records: BTreeMap<i32, u64>,
-    /// Offset that was committed in the transaction, and the offset from which it consumed.
+    /// Input offsets: where the transaction started consuming, and the offset that it committed.
     pub consumed: Option<(i64, i64)>,
     pub outcome: Outcome,
 }
 
-/// Identity of a record, which is its value.
+/// Identity of a record, stored as its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Written {
     pub producer: usize,
@@ -43,12 +43,11 @@ impl Written {
         format!("{}:{}:{}", self.producer, self.transaction, self.record)
     }
 
-    /// # Errors
-    /// The value is not one of [`Written::value`].
+    /// # Errors The value was not produced by [`Written::value`].
     pub fn read(value: &[u8]) -> Result<Self> {
         let text = std::str::from_utf8(value)?;
         let mut fields = text.split(':');
-        let mut next = || fields.next().with_context(|| format!("{text:?} is no record of this test"));
+        let mut next = || fields.next().with_context(|| format!("{text:?} is not a record of this test"));
         Ok(Self { producer: next()?.parse()?, transaction: next()?.parse()?, record: next()?.parse()? })
     }
 }
@@ -59,7 +58,7 @@ pub struct View {
     /// Name of the consumer.
     pub consumer: &'static str,
     pub partition: i32,
-    /// Returns only committed records (`isolation.level=read_committed`).
+    /// True if the consumer reads only committed records (`isolation.level=read_committed`).
     pub is_committed: bool,
     pub records: Vec<(i64, Written)>,
 }

@@ -1,5 +1,5 @@
-//! The coordinator of a transaction is killed after its response to EndTxn, before a marker is written. Its successor has
-//! to write it.
+//! The coordinator of a transaction is killed after its response to EndTxn, before a marker is written. Its successor
+//! has to write the marker.
 
 use std::path::Path;
 
@@ -23,8 +23,8 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Versions, added, produced};
 use crate::raw::{Connection, admin};
 
-/// The first node has all transaction coordinators, the second takes over, and the third leads the partition whose
-/// marker is late.
+/// The first node coordinates all transactions, the second takes over, and the third leads the partition whose marker
+/// is late.
 const COORDINATOR: i32 = 1;
 const SUCCESSOR: i32 = 2;
 const LEADER: i32 = 3;
@@ -85,7 +85,7 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_k
             pause::short();
         }
     }
-    // The leader does not run until the coordinator is dead, so its marker cannot be written before.
+    // The partition leader stays down until the coordinator is dead, so only the successor can write its marker.
     let reply = client.call(Receiver::TransactionCoordinator, versions.end, &instance.end(true), |it| it.error_code)?;
     nodes.kill(COORDINATOR)?;
     ensure!(reply.code == 0, "EndTxn returned error {}", reply.code);
@@ -110,7 +110,7 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_k
     nodes.spawn(COORDINATOR)
 }
 
-/// Waits until the first node has all transaction coordinators again, and the second could take over.
+/// Waits until the first node coordinates all transactions again, and the second could take over.
 fn wait_for_coordinator(nodes: &Nodes) -> Result<()> {
     use crate::crash::cluster::state;
     use kafka_protocol::messages::ElectLeadersRequest;

@@ -21,7 +21,7 @@ const TIMEOUT_MS: i32 = 15_000;
 const FENCED: [i16; 3] = [47, 90, 120];
 const OPTIONS: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };
 
-/// End of a transaction.
+/// The way a transaction ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     Commit,
@@ -48,7 +48,7 @@ pub struct Producer<'a> {
     number: usize,
     client: Client<'a>,
     versions: Versions,
-    /// Commits offsets of a group with its output.
+    /// True if the producer also commits a group's offsets in its transactions.
     consumes: bool,
     rng: Rng,
     /// Number of commits of all producers.
@@ -65,8 +65,7 @@ impl<'a> Producer<'a> {
 
     /// Writes transactions until no more are wanted. Leaves the last one open, so that it has to time out.
     ///
-    /// # Errors
-    /// An unexpected error code, or a request without success.
+    /// # Errors An unexpected error code, or a request that never succeeds.
     pub fn run(&mut self, run: &TestRun) -> Result<()> {
         while run.wants_records() {
             let mut instance = self.client.init(self.versions, TIMEOUT_MS)?;
@@ -80,7 +79,7 @@ impl<'a> Producer<'a> {
         Ok(())
     }
 
-    /// Returns the committed offset at the end, if the producer consumes.
+    /// Returns the producer's number and its group's committed offset, or `None` if it does not consume.
     ///
     /// # Errors
     /// The group coordinator does not respond in time.
@@ -126,7 +125,7 @@ impl<'a> Producer<'a> {
                 Ok(true)
             }
             code if FENCED.contains(&code) => {
-                // It timed out, perhaps after an attempt to commit that succeeded without a response.
+                // The transaction timed out, or an earlier commit attempt succeeded and its response was lost.
                 if commit && reply.is_retry {
                     self.set_outcome(Outcome::Unknown);
                 }
@@ -150,7 +149,7 @@ impl<'a> Producer<'a> {
             number,
             records: records.clone(),
             consumed: to,
-            // Until it is committed.
+            // The transaction counts as aborted until it is committed.
             outcome: Outcome::Aborted,
         });
         let coordinator = Receiver::TransactionCoordinator;

@@ -8,7 +8,8 @@ use wire::Context;
 
 use crate::partition::Partition;
 
-/// The records of a request for one topic. They are recorded together, so that a topic is locked once for each request.
+/// The record and byte counts of one request for one topic. They are summed first, so that the topic's producer list is
+/// locked only once per request.
 #[derive(Default)]
 pub struct RequestTraffic {
     produced: Produced,

@@ -204,7 +204,7 @@ async fn skipped_images_lead_to_the_same_state_as_every_image() {
             ..RegisterBrokerRecord::default()
         });
     }
-    // Later than all offsets of the nodes' own controllers, whose images are skipped from now on.
+    // Start above any offset of the nodes' own controllers, so that the publishers ignore the real images.
     let mut offset = 1_000_000;
     for round in 0..ROUNDS {
         if round % 4 == 0

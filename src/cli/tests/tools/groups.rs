@@ -123,7 +123,7 @@ async fn members_share_the_partitions_and_each_record_is_printed_once() {
     test.wait_for_shares(&[4]).await;
     test.produce(0..100);
     assert_eq!(printed(&[&first], 100).await, values(0..100));
-    // The first member commits before it gives partitions away: the second one does not print the same records.
+    // The first member commits before it revokes partitions, so the second one does not print the same records.
     let mut second = test.join("second", "");
     test.wait_for_shares(&[2, 2]).await;
     test.produce(100..200);

@@ -16,7 +16,7 @@ use tools::queries::{Cluster, Options};
 
 use super::start;
 
-/// The login of the node itself, a super user. Delegation tokens need one.
+/// The login of the node itself, a super user. Delegation tokens require an authenticated client.
 const LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\"";
 
 /// Commands that succeed, at least in part.
@@ -142,7 +142,7 @@ impl Tools {
     }
 }
 
-/// Rejects fields that the schemas do not have. Readers should ignore them, as later versions may add some.
+/// Makes the schemas reject unknown fields. The published schemas allow them, because later versions may add fields.
 fn reject_unknown_fields(schema: &mut Value) {
     match schema {
         Value::Object(object) => {
@@ -160,7 +160,7 @@ fn reject_unknown_fields(schema: &mut Value) {
 async fn begin_transaction(options: &Options) {
     let mut cluster = Cluster::connect(options).await.unwrap();
     let id = TransactionalId(StrBytes::from_static_str("copier"));
-    // Creates the topic of the coordinators.
+    // FindCoordinator creates `__transaction_state`.
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![id.0.clone()]);
     let init =
         InitProducerIdRequest::default().with_transactional_id(Some(id.clone())).with_transaction_timeout_ms(60_000);

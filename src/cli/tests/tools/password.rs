@@ -9,10 +9,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
 
-/// A terminal, as the person in front of it sees it.
+/// A pseudo-terminal. The test types into `screen`, and reads the output from it.
 struct Terminal {
     screen: File,
-    /// The side of the program.
+    /// The end that the program uses as stdin and stderr.
     program: File,
     shown: String,
 }
@@ -64,7 +64,7 @@ async fn a_password_is_typed_twice_and_not_shown() {
     assert!(process.wait().unwrap().success());
     assert!(!terminal.shown.contains("secret") && terminal.shows_input(), "{:?}", terminal.shown);
 
-    // After Ctrl-C the terminal shows again what is typed.
+    // Echo is restored after Ctrl-C.
     let mut process = terminal.run(&["user", "set", "bob", "-b", &address]);
     terminal.wait_for("New password of bob: ").await;
     assert!(!terminal.shows_input());

@@ -87,7 +87,8 @@ impl Handle<AlterConfigsRequest> for ControllerNode {
 type ConfigResults = Vec<(ConfigResource, i16, Option<String>)>;
 
 impl ControllerNode {
-    /// Submits the event, and returns one result for each resource, in the order of the request.
+    /// Authorizes the resources, submits the event for the permitted ones, and returns one result for each resource, in
+    /// the order of the request.
     async fn alter<C>(
         &self,
         context: &Context,
@@ -98,7 +99,7 @@ impl ControllerNode {
         let mut seen = BTreeSet::new();
         let twice: BTreeSet<ConfigResource> =
             resources.iter().map(|(resource, _)| resource).filter(|it| !seen.insert(*it)).cloned().collect();
-        // The error of each resource, in the order of the request.
+        // The authorization error of each resource, if any, in the order of the request.
         let mut errors = Vec::with_capacity(resources.len());
         let resources = resources.into_iter().filter(|(resource, _)| {
             // Skip authorization for duplicate resources: the controller rejects them as duplicates.

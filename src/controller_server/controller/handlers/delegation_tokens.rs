@@ -107,7 +107,7 @@ impl Handle<ExpireDelegationTokenRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Submits a change to the token with this HMAC. Returns the token's expiry time.
+    /// Submits a change to the token with this HMAC. Returns the error code and the expiry timestamp for the response.
     async fn change_token(
         &self,
         context: &Context,

@@ -70,8 +70,8 @@ impl Handle<DeleteTopicsRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Returns the topics that the client may delete, and the results of the others. A result has the name of a topic
-    /// only if the client may describe it, or knows it already.
+    /// Returns the topics to pass to the controller, and authorization errors for the rest. An error includes the
+    /// topic's name only if the client may describe the topic, or sent the name itself.
     fn deletable_topics(&self, context: &Context, topics: Vec<TopicRef>) -> (Vec<TopicRef>, Vec<DeleteTopicResult>) {
         let rights = self.authorization(context);
         if rights.cluster_or_resource(AclOperation::Delete) {

@@ -1,4 +1,4 @@
-//! DescribeConfigs 1 to 4 on the controller's listeners, also without a broker on this node (KIP-919).
+//! DescribeConfigs 1 to 4 on the controller's listeners, including on controller-only nodes (KIP-919).
 
 use std::sync::Arc;
 

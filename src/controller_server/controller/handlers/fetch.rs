@@ -17,7 +17,7 @@ use wire::{Context, Handle, HandlerResponse};
 
 use crate::controller::ControllerNode;
 
-/// The maximum response size in bytes, even if the observer asks for more (`controller.quorum.fetch.max.bytes`).
+/// The maximum response size in bytes, even if the observer asks for more.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 /// Limit for `max_wait_ms`.
 const MAX_WAIT: Duration = Duration::from_secs(60);

@@ -20,7 +20,7 @@ impl Handle<ListPartitionReassignmentsRequest> for ControllerNode {
         request: ListPartitionReassignmentsRequest,
     ) -> HandlerResponse<ListPartitionReassignmentsResponse, FileSlice> {
         if let Err(error) = self.authorization(context).check_cluster(AclOperation::Describe) {
-            // The response has the requested partitions, without their replicas.
+            // The error response echoes the requested partitions, without their replicas.
             let topics = request.topics.unwrap_or_default().into_iter().map(|topic| {
                 let indexes = topic.partition_indexes.into_iter();
                 let partitions =

@@ -1,5 +1,5 @@
-//! SaslHandshake 0 to 1 and SaslAuthenticate 0 to 2 of clients that need no authentication, or are authenticated already.
-//! [`requests::authentication`] handles the others.
+//! SaslHandshake 0 to 1 and SaslAuthenticate 0 to 2 from clients that need no authentication or are already
+//! authenticated: both are rejected. [`requests::authentication`] handles the actual SASL exchange.
 
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

@@ -93,8 +93,8 @@ impl TestController {
             endpoints: end_points,
             features: features.collect(),
             rack: None,
-            // The same in each incarnation: with it a restarted broker can register before its old session has timed
-            // out.
+            // Use the same directory id in each incarnation, so that a restarted broker can register before its old
+            // session has timed out.
             log_dirs: vec![Uuid(uuid::Uuid::from_u128(1_000 + broker.0.unsigned_abs() as u128))],
             previous_epoch: BrokerEpoch(-1),
         };

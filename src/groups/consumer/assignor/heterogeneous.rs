@@ -21,7 +21,7 @@ use balancer::Balancer;
 /// halves the imbalance, so this is enough.
 const MAX_ROUNDS: usize = 16;
 
-/// The state of one assignment. Members are numbered in the order of their ids.
+/// The working state of one assignor run. Members are numbered in the order of their ids.
 struct Builder {
     topics: BTreeMap<TopicId, Topic>,
     /// The number of partitions of each member.
@@ -106,8 +106,8 @@ impl Builder {
         if balancer.imbalance(&self.loads) <= 1 {
             return 0;
         }
-        // The partitions that each member can give away, the last one first. Partitions that it gets in this round are
-        // not included.
+        // The partitions that each member can give away, highest partition first. Partitions that it gets in this round
+        // are not included.
         let mut giveable = BTreeMap::<usize, Vec<usize>>::new();
         for (partition, owner) in topic.owners.iter().enumerate() {
             if let Some(owner) = owner {
@@ -167,7 +167,7 @@ fn add(loads: &mut [usize], member: usize, change: isize) {
     }
 }
 
-/// `Uuid.compareTo` compares the halves as signed numbers.
+/// Returns a sort key that matches Java's `Uuid.compareTo`, which compares the halves as signed numbers.
 fn signed(id: TopicId) -> (i64, i64) {
     let (high, low) = id.0.as_u64_pair();
     (high as i64, low as i64)

@@ -1,4 +1,4 @@
-//! The `uniform` assignor for members with equal subscriptions (`UniformHomogeneousAssignmentBuilder`).
+//! The `uniform` assignor for members with identical subscriptions (`UniformHomogeneousAssignmentBuilder`).
 //!
 //! Members keep their partitions up to a fair quota, and the rest go to members that are below quota. Balance comes
 //! before stickiness: partition counts differ by at most one between members.

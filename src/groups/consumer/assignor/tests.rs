@@ -11,7 +11,7 @@ fn topic(n: u8) -> TopicId {
     Uuid::from_bytes([n; 16])
 }
 
-/// `1:0,2 2:1`: partitions 0 and 2 of topic 1, and 1 of topic 2.
+/// Parses an assignment: `1:0,2 2:1` means partitions 0 and 2 of topic 1, and partition 1 of topic 2.
 fn partitions(text: &str) -> Partitions {
     let topics = text.split_whitespace().map(|topic| topic.split_once(':').unwrap());
     topics
@@ -101,7 +101,7 @@ fn uniform_assigns_different_subscriptions() {
 }
 
 #[test]
-fn range_gives_the_same_numbers_of_every_topic() {
+fn range_co_partitions_topics() {
     let range = |topics: &[_], members: &[_], expected| check(Assignor::Range, topics, members, expected);
     range(&[(1, 3), (3, 2)], &[("A", &[1, 3], ""), ("B", &[1, 3], "")], "A: 1:0,1 3:0\nB: 1:2 3:1");
     range(
@@ -118,7 +118,7 @@ fn range_gives_the_same_numbers_of_every_topic() {
 }
 
 #[test]
-fn range_keeps_the_place_of_a_static_member() {
+fn range_keeps_the_partitions_of_a_static_member() {
     let range = |members: &[_], expected| check(Assignor::Range, &[(1, 5)], members, expected);
     range(&[("A/i1", &[1], ""), ("B/i2", &[1], ""), ("C", &[1], "")], "A: 1:0,1\nB: 1:2,3\nC: 1:4");
     range(&[("Z/i1", &[1], ""), ("B/i2", &[1], ""), ("A", &[1], "")], "A: 1:4\nB: 1:2,3\nZ: 1:0,1");
@@ -147,7 +147,7 @@ fn group(homogeneous: bool) -> impl Strategy<Value = GroupSpec> {
             let topics = Arc::new(topics.map(|id| topic(*id)).collect());
             spec.members.insert(format!("m{number}").into(), Subscriber { topics, ..Default::default() });
         }
-        // Some partitions are already assigned, also to members that no longer subscribe to their topic.
+        // Some partitions are already assigned, including to members that no longer subscribe to their topic.
         let mut current = vec![Partitions::new(); members.len()];
         for (id, count) in &topics {
             for partition in 0..*count {

@@ -105,7 +105,7 @@ impl<'a> Parser<'a> {
                 after_repeat = true;
                 continue;
             }
-            // As in RE2/J: no operator may follow a literal brace.
+            // As in RE2/J: no repetition operator may follow a literal brace.
             after_repeat = c == '{';
             match c {
                 '{' => self.literal(c)?,
@@ -186,7 +186,8 @@ impl<'a> Parser<'a> {
         self.push(Hir::repetition(Repetition { min, max, greedy: true, sub: Box::new(hir) }), depth + 1)
     }
 
-    /// Parses a repeat count after `{`, such as `2}` or `2,3}`. Anything else is literal text.
+    /// Parses a repeat count after `{`, such as `2}` or `2,3}`. Returns the minimum and the maximum (if bounded), or
+    /// `None` if the brace is literal text.
     fn count(&mut self) -> ParseResult<Option<(u32, Option<u32>)>> {
         // A number with leading zeros is not a repeat count.
         let is_number = |text: &str| {
@@ -228,7 +229,7 @@ impl<'a> Parser<'a> {
         if self.opened.len() > MAX_DEPTH { Err(errors::DEPTH) } else { Ok(()) }
     }
 
-    /// Parses flags after `(?`. Returns true if a group follows; otherwise they apply from here on.
+    /// Parses flags after `(?`. Returns true if a group follows; otherwise the flags apply from here on.
     fn flags(&mut self) -> ParseResult<bool> {
         let (mut fold, mut on, mut any) = (self.fold, true, false);
         loop {

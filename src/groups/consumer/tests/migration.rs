@@ -81,7 +81,7 @@ impl Scenario {
         );
     }
 
-    /// Compares the transcript since the last call, followed by the group's present state.
+    /// Compares the transcript since the last call, followed by the group's current state.
     fn expect(&mut self, expected: Expect) {
         let now = match self.kit.shard.latest().group("g") {
             None => "no group".to_owned(),

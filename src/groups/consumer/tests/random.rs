@@ -1,4 +1,4 @@
-//! Random members join, change their subscriptions, are lost and return. The invariants hold after every step.
+//! Random members join, change their subscriptions, drop out and rejoin. The invariants hold after every step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -179,7 +179,7 @@ enum Fault {
     RejectedAppend,
     /// Another broker becomes the coordinator.
     Moved,
-    /// The wall clock jumps by so many milliseconds.
+    /// The wall clock jumps by this many milliseconds.
     Clock(i64),
 }
 

@@ -88,7 +88,7 @@ impl Node {
     }
 }
 
-/// A small generator (xorshift64*), so that a seed makes the same cut everywhere.
+/// A small random number generator (xorshift64*), so that a seed reproduces the same power cut on every machine.
 #[derive(Debug)]
 pub(super) struct Dice(pub(super) u64);
 

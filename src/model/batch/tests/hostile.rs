@@ -1,4 +1,4 @@
-//! Malformed bytes: they cause an error, never a panic, and no memory beyond a small multiple of their size.
+//! Malformed bytes: they cause an error, never a panic, and use no memory beyond a small multiple of their size.
 
 use proptest::collection::vec;
 use proptest::prelude::*;

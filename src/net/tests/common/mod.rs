@@ -27,7 +27,7 @@ pub const WORK: u8 = b'w';
 pub const CLOSE: u8 = b'c';
 /// Responds with the request, and closes the connection.
 pub const LAST: u8 = b'z';
-/// Later requests of this connection may have as many bytes as the second byte says.
+/// Limits the size of later requests on this connection to the value of the second byte.
 pub const SHORT: u8 = b's';
 /// Responds with as many KiB in memory as the second byte says.
 pub const KIB: u8 = b'k';

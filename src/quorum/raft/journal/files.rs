@@ -1,7 +1,7 @@
 //! The journal's files: numbered in the order of their creation, each a sequence of chunks.
 //!
-//! A chunk starts with its length and checksum. It holds the entries of one call, and is synced before the next one is
-//! written, so a crash can only tear the last chunk of the last file. Truncation appends a chunk, too; nothing is
+//! A chunk starts with its length and checksum. It holds the entries of one append, and is synced before the next one
+//! is written, so a crash can only tear the last chunk of the last file. Truncation appends a chunk, too; nothing is
 //! overwritten. The directory is synced before the first chunk of a new file.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -17,7 +17,7 @@ use crate::raft::{Entry, entry};
 const PREFIX: &str = "raft-entries-";
 /// Size of a chunk's header: length and checksum.
 const HEADER: usize = 8;
-/// Maximum size of a chunk; a longer one on disk is damaged. A batch that must not be split may be large.
+/// Maximum size of a chunk; a longer one on disk is damaged. The limit is high because an atomic batch cannot be split.
 const MAX_CHUNK: usize = 1 << 30;
 
 const APPENDED: u8 = 1;
@@ -28,7 +28,7 @@ pub(super) struct Files {
     dir: PathBuf,
     /// A file is rolled at this size in bytes.
     roll: u64,
-    /// Oldest first; the last one is active.
+    /// All files, oldest first; the last one is active.
     all: VecDeque<JournalFile>,
     /// The number of the next file.
     next: u64,
@@ -115,7 +115,7 @@ impl Files {
         self.write(0, out)
     }
 
-    /// Deletes files without entries after `index`. The last file stays, as it is open.
+    /// Deletes the files that contain no entry after `index`. The last file stays, as it is open.
     pub(super) fn purge_upto(&mut self, index: u64) -> io::Result<()> {
         while self.all.len() > 1
             && let Some(file) = self.all.pop_front_if(|file| file.last <= index)
@@ -168,7 +168,7 @@ pub(super) fn names(dir: &Path) -> io::Result<Vec<(FileOrder, PathBuf)>> {
     Ok(found)
 }
 
-/// Deletes the files of a directory, newest first, so that a crash in between leaves a valid journal.
+/// Deletes the journal files in a directory, newest first, so that a crash in between leaves a valid journal.
 pub(super) fn remove(dir: &Path) -> io::Result<()> {
     for (_, path) in names(dir)?.into_iter().rev() {
         host::fs::remove_file(path)?;

@@ -1,4 +1,4 @@
-//! Random histories of a journal, reopened after every step, whole and torn.
+//! Random operations on a journal, which is reopened after every step, sometimes after a torn write.
 
 use model::{LeaderEpoch, Offset};
 use openraft::EntryPayload;

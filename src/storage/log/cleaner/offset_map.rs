@@ -47,7 +47,7 @@ impl OffsetMap {
         true
     }
 
-    /// Returns the last offset of `key`, if the table has it.
+    /// Returns the last offset of `key`, if the key is in the table.
     pub(super) fn get(&self, key: &[u8]) -> Option<Offset> {
         let slot = self.slots.get(self.find(self.hash(key))?)?;
         slot[2].checked_sub(1).map(|offset| Offset(offset.cast_signed()))
@@ -136,7 +136,7 @@ mod tests {
                 assert!(!map.put(&key(0), Offset(9)), "a full table is not changed");
             }
             assert_eq!((0..fits).filter(|n| map.get(&key(*n)) == Some(Offset(5))).count() as u64, fits);
-            assert_eq!(map.get(&key(1 << 30)), None, "also if no slot is empty");
+            assert_eq!(map.get(&key(1 << 30)), None, "even if no slot is empty");
         }
     }
 
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn offset_zero_is_no_empty_slot() {
+    fn offset_zero_is_not_mistaken_for_an_empty_slot() {
         let mut map = OffsetMap::new(240, 0.9, 9, [1; 16]);
         assert!(map.put(b"", Offset(0)));
         assert_eq!((map.get(b""), map.get(b"x")), (Some(Offset(0)), None));

@@ -1,4 +1,4 @@
-//! Compacted segments while they are written. Their files end with `.cleaned` until they are swapped in.
+//! The new segments that a compaction writes. Their files end with `.cleaned` until they are swapped in.
 
 use std::io;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) struct Output {
     now: Timestamp,
     full: Vec<Arc<Segment>>,
     current: Arc<Segment>,
-    /// Buffered batches.
+    /// Batches that are buffered for the next write.
     waiting: Vec<u8>,
     bytes_since_index: u64,
     swapped: bool,

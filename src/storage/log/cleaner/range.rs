@@ -1,4 +1,4 @@
-//! The range of a log that can be compacted, and whether it is due (`LogCleanerManager.cleanableOffsets`,
+//! The range of a log that can be compacted, and whether a compaction is due (`LogCleanerManager.cleanableOffsets`,
 //! `LogToClean`).
 
 use std::io;
@@ -32,7 +32,7 @@ pub struct CleanableRange {
     pub clean_bytes: u64,
     /// Size of the dirty segments that can be compacted.
     pub cleanable_bytes: u64,
-    /// Some records have waited for longer than `max.compaction.lag.ms`.
+    /// Some dirty records are older than `max.compaction.lag.ms`.
     pub is_overdue: bool,
     /// The value of [`crate::log::Log::cleaning_generation`] for which the range is valid.
     pub(in crate::log) generation: u64,
@@ -119,8 +119,8 @@ impl LogState {
 mod tests {
     use super::*;
 
-    /// Segments at 0, 10, 20 and 30 with 100 bytes each, the last one active. The timestamps of segment `n` start at `n
-    /// * 1000`.
+    /// Segments at 0, 10, 20 and 30 with 100 bytes each, the last one active. The timestamps of segment `n` start at
+    /// `n` seconds.
     fn state() -> LogState {
         LogState {
             segments: (0..4).map(|n| (Offset(n * 10), 100)).collect(),

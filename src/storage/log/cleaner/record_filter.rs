@@ -12,12 +12,12 @@ use crate::log::AbortedTxn;
 /// The last batch of a producer (`LastRecord`), which is retained for its sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LastRecord {
-    /// The last offset of its last data batch; `None` if only the producer epoch is known.
+    /// The last offset of the producer's last data batch; `None` if only the producer epoch is known.
     pub(super) data: Option<Offset>,
     pub(super) epoch: ProducerEpoch,
 }
 
-/// The state that the decisions depend on (`RecordFilter`).
+/// The inputs for deciding which batches and records are retained (`RecordFilter`).
 pub(super) struct RecordFilter<'a> {
     pub(super) map: &'a OffsetMap,
     pub(super) producers: &'a BTreeMap<ProducerId, LastRecord>,

@@ -14,7 +14,7 @@ const LARGEST: usize = 1 << 20;
 /// The transactions of a log, from its first batch on. Every batch must be added, in log order.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
-    /// Producers with a batch of a committed transaction.
+    /// Producers for which a batch of a committed transaction has been read, but not yet its marker.
     committed: BTreeSet<ProducerId>,
     aborted: BTreeMap<ProducerId, Aborted>,
     /// Aborted transactions that start after the current position, by first offset.
@@ -31,7 +31,7 @@ struct Aborted {
 /// The status of a transaction marker, once the batches before it are filtered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Marker {
-    /// The log still has batches of the transaction.
+    /// The log still contains batches of the transaction. For an abort marker, holds the `.txnindex` entry to keep.
     Needed(Option<AbortedTxn>),
     /// The log has no batch of the transaction any more.
     Obsolete,
@@ -61,7 +61,7 @@ impl Transactions {
         }
     }
 
-    /// Adds a control batch. For an abort marker, the result has the `.txnindex` entry that is needed with it.
+    /// Adds a control batch, and returns whether its marker is still needed.
     pub(super) fn on_control(&mut self, batch: &Batch<'_>) -> Result<Marker, BatchError> {
         self.advance(batch.last_offset());
         let content = payload(batch, LARGEST)?;
@@ -80,7 +80,7 @@ impl Transactions {
         Ok(if is_needed { Marker::Needed(None) } else { Marker::Obsolete })
     }
 
-    /// Activates the aborted transactions that start up to `offset`.
+    /// Activates the aborted transactions that start at or below `offset`.
     fn advance(&mut self, offset: Offset) {
         while let Some(first) = self.ahead.first_entry()
             && first.key().0 <= offset

@@ -151,7 +151,7 @@ fn tombstones_are_removed_after_delete_retention_ms() {
     assert_eq!(another_round(1000), "1:b=1 3:c=1 5:d=1");
 }
 
-/// 0 a=1 (aborted), 1 abort, 2 b=1 (committed), 3 commit, 4 b=2
+/// The log by offset: 0 a=1 (aborted), 1 abort, 2 b=1 (committed), 3 commit, 4 b=2
 #[test]
 fn markers_are_removed_after_their_transactions() {
     let dir = tempfile::tempdir().unwrap();
@@ -164,7 +164,7 @@ fn markers_are_removed_after_their_transactions() {
     log.roll(NOW).unwrap();
     let aborted = |log: &Log| log.aborted_txns(Offset(0), log.end_offset()).unwrap().len();
     compact(&log, NOW);
-    // Both records are replaced, but each is its producer's last one.
+    // Both records are removed, but their batches stay, empty, because each is its producer's last batch.
     assert_eq!((one_line(&log).as_str(), aborted(&log)), ("0:empty 1:marker 2:empty 3:marker 4:b=2", 1));
     let log = reopen(dir.path(), false, &log);
     assert_eq!((one_line(&log).as_str(), aborted(&log)), ("0:empty 1:marker 2:empty 3:marker 4:b=2", 1), "recovered");

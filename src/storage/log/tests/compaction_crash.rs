@@ -11,7 +11,7 @@ use super::kit::*;
 use crate::log::segment_files::SegmentFiles;
 use crate::log::{CleanError, CleanStep, Cleaning, Log, LogConfig, StorageError};
 
-/// Keys and transactions in a dozen segments, all committed. The first two segments are compacted.
+/// Keys and transactions in several segments, all below the high watermark. The first two segments are compacted.
 fn filled(dir: &tempfile::TempDir) -> Arc<Log> {
     let log = fresh(dir);
     for n in 0..40 {
@@ -131,7 +131,7 @@ fn obstructed(name: &str, shape: &(LogConfig, Option<u64>)) -> bool {
     let result = finish(begin_as(&log, shape));
     let removed = host::fs::remove_dir_all(dir.path().join(name));
     match result {
-        // The directory may have been taken for an index, and renamed.
+        // The directory may have been mistaken for an index, and renamed.
         Ok(_) => return false,
         Err(error) => assert!(matches!(error, CleanError::Storage(StorageError::Io(_))), "{name}: {error:?}"),
     }
@@ -203,7 +203,7 @@ fn a_second_crash_during_recovery_loses_nothing() {
     put(format!("{base:020}.log.swap"), last.bytes());
     let is_swap = |name: &str| name.ends_with(".swap");
     survives(dir.path(), &log, &expected, "one of two segments is complete");
-    // Each removed file leaves another state. The complete files are removed first.
+    // Simulate a crash after each file that recovery removes. It removes the `.swap` files first.
     let mut left = left_over(dir.path());
     left.sort_by_key(|name| !is_swap(name));
     for name in left {

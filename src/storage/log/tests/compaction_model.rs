@@ -189,7 +189,7 @@ impl World {
         self.cleaning = Some(cleaning);
     }
 
-    /// Checks that a read_committed reader finds only written records, with the last one of each key.
+    /// Checks that a read_committed reader finds only written records, including the last record of each key.
     fn read(&self, from: i64, max: usize) {
         let (start, end) = (self.log.start_offset().0, self.log.end_offset());
         let from = (start + from).min(end.0);
@@ -212,7 +212,7 @@ impl World {
         for record in self.records.iter().filter(|(offset, ..)| *offset >= from) {
             expected.insert(record.1.clone(), record.clone());
         }
-        // A tombstone can be removed, with all records that it deletes.
+        // A key whose last record is a tombstone may have disappeared entirely.
         let is_gone = |key: &str| !table.contains_key(key);
         expected.retain(|key, (_, _, value)| value.is_some() || !is_gone(key));
         assert_eq!(table, expected);

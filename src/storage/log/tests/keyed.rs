@@ -1,4 +1,4 @@
-//! Compacted logs, for the other tests.
+//! Test helpers for compacted logs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -136,7 +136,7 @@ pub(super) fn finish(mut cleaning: Cleaning) -> Result<usize, CleanError> {
     Ok(steps)
 }
 
-/// Runs one compaction, if one is due.
+/// Runs one compaction; returns false if none is due.
 pub(super) fn compact(log: &Arc<Log>, now: Timestamp) -> bool {
     begin(log, SETTINGS, now).map(|cleaning| finish(cleaning).unwrap()).is_some()
 }

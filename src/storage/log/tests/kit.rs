@@ -1,4 +1,4 @@
-//! Batches, logs and directories for the other tests.
+//! Test helpers for batches, logs and directories.
 
 use bytes::Bytes;
 use model::batch::{BatchBuilder, BatchSettings, Batches, payload};

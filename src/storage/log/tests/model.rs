@@ -119,7 +119,7 @@ impl World {
                 self.records.retain(|(offset, _)| *offset < to);
                 self.batches.retain(|(base, _)| *base < to);
                 self.epochs.retain(|(_, start)| *start < to);
-                // After a gap, the log end offset stays at the truncated batch until the next start.
+                // Even if an offset gap precedes `to`, the log end offset is `to` until the log is reopened.
                 self.end = to;
                 self.start = self.start.min(to);
                 self.log.set_high_watermark(Offset(to));
@@ -153,7 +153,7 @@ impl World {
             }
             Step::ReadUpTo(from, back, max) => self.read_up_to(from, back, max),
         }
-        // Retention can have deleted all records, and a restart drops a gap at the end.
+        // Retention may have deleted all records, and a restart drops a gap at the end.
         if let Some((_, last)) = self.batches.last()
             && matches!(step, Step::Close | Step::Crash(_))
             && self.log.end_offset().0 < self.end

@@ -1,4 +1,4 @@
-//! Power cuts in random histories of a whole log manager: every start succeeds, and no synced record is lost.
+//! Power cuts in random histories of a whole log manager: every restart succeeds, and no synced record is lost.
 //!
 //! [`host::fs::power`] creates the states that a power cut can leave. `SEEDS=17..18 cargo test -p storage power`
 //! repeats one history.
@@ -20,7 +20,7 @@ use crate::manager::{LogManager, LogManagerConfig};
 use crate::meta_properties::MetaProperties;
 use expected::ExpectedLog;
 
-/// The histories of a test run.
+/// The default seeds, one per history.
 const SEEDS: std::ops::Range<u64> = 0..300;
 
 struct Dice(u64);
@@ -49,7 +49,7 @@ struct World {
     disk: Arc<Disk>,
     logs: Option<LogManager>,
     now: Timestamp,
-    /// The last step, and a random bit that lets the next step follow on the same topic.
+    /// The number of the last step, and a random bit: if it is 0, a truncation is followed by a write to the same log.
     last: Option<(u64, u64)>,
     name: &'static str,
     /// The topics in the metadata, which is changed before the logs.
@@ -134,7 +134,7 @@ impl World {
         self.name = name;
         let at = TopicPartition::new(name, 0);
         let logs = self.logs.take().unwrap();
-        // Some steps are only dangerous directly before others.
+        // Favour writes right after a deletion or truncation, when stale checkpoints are most dangerous.
         let step = match self.last {
             Some((20, _)) | Some((13..16, 0)) => self.dice.below(11),
             _ => self.dice.below(24),
@@ -174,7 +174,7 @@ impl World {
             }
             13 | 14 => {
                 let did = expected.truncate(&log, dice, self.now);
-                // Appends up to the former recovery point on disk, and further.
+                // Sometimes append enough to pass the old recovery point on disk.
                 let more = dice.below(2) * dice.below(15);
                 (0..more).for_each(|n| drop(expected.append(&log, dice, self.now.plus_ms(n as i64 * 10))));
                 self.now = self.now.plus_ms(200);

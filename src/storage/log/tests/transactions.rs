@@ -1,4 +1,4 @@
-//! The last stable offset and the aborted transactions, also after recovery.
+//! The last stable offset and the aborted transactions, before and after recovery.
 
 use model::batch::{BatchSettings, EndTransactionMarker};
 use model::{Offset, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence, TransactionCheck};
@@ -20,7 +20,8 @@ fn end(log: &Log, id: i64, commit: bool) {
     log.append_as_leader(&validate(&bytes, &rules, NOW).unwrap(), EPOCH, NOW).unwrap();
 }
 
-/// 0: A, 1: B, 2: A, 3: A aborts, 4: C, 5: B commits, 6: C aborts, 7: plain
+/// Appends for the producers A, B and C, by offset: 0: A, 1: B, 2: A, 3: A aborts, 4: C, 5: B commits, 6: C aborts, 7:
+/// plain
 fn append_transactions(log: &Log) {
     for (id, sequence) in [(1, 0), (2, 0), (1, 1)] {
         write(log, id, sequence);

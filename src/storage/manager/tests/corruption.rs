@@ -1,4 +1,4 @@
-//! Corrupt files affect only their own partition, whatever is requested from it.
+//! Corrupt files affect only their own partition, whichever operation encounters them.
 
 use host::fs::File;
 use model::batch::{Batches, EndTransactionMarker};
@@ -12,7 +12,7 @@ use crate::log::{CleanerConfig, CopyStep, ReadError};
 const RECORDS: i64 = 90;
 const CLEANER: CleanerConfig = CleanerConfig { map_bytes: 1 << 16, load_factor: 0.9, buffer_bytes: 512 };
 
-/// Random numbers of one seed (splitmix64).
+/// A seeded random number generator (splitmix64).
 struct Dice(u64);
 
 impl Dice {
@@ -103,7 +103,7 @@ impl Node {
         let mut node = Self { root, logs, ids, compact, content, neighbours: BTreeMap::new() };
         for partition in 1..3 {
             let log = node.logs.get(&at("t", partition)).unwrap();
-            // The comparison needs unchanged content.
+            // Do not compact the neighbours: their content is compared byte for byte later.
             log.pause_cleaning();
             node.neighbours.insert(at("t", partition), read_all(&log, 700).unwrap());
         }
@@ -121,7 +121,7 @@ impl Node {
         let is_stray = |at: &TopicPartition, id: Option<TopicId>| id.is_some_and(|id| self.ids.get(at) != Some(&id));
         logs.load(|_| settings(self.compact), is_stray, |_| None, now()).unwrap();
         self.logs = logs;
-        // Like a leader without followers.
+        // Commit all records, as a leader without followers would.
         self.logs.all().iter().for_each(|(_, log)| log.set_high_watermark(log.end_offset()));
         for at in self.neighbours.keys() {
             self.logs.get(at).expect("a neighbour").pause_cleaning();
@@ -131,7 +131,7 @@ impl Node {
     /// Flips a random bit in a file of the first partition; returns where.
     fn flip(&self, dice: &mut Dice) -> String {
         let files = host::fs::list_dir(self.root.path().join("0/t-0")).unwrap();
-        // Half of the flips are in records, which have fewer files than the rest.
+        // Restrict half of the flips to `.log` files, which the other files outnumber.
         let end = if dice.below(2) == 0 { ".log" } else { "" };
         let files: Vec<_> = files.into_iter().filter(|file| file.len > 0 && file.name.ends_with(end)).collect();
         let file = &files[dice.below(files.len() as u64) as usize];

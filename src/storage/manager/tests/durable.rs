@@ -1,4 +1,4 @@
-//! The checkpoints and the clean shutdown marker are valid at every moment, also for a new log of the same name.
+//! The checkpoints and the clean shutdown marker are valid at every moment, even when a deleted log is recreated.
 
 use std::os::unix::fs::MetadataExt;
 

@@ -168,8 +168,8 @@ fn a_future_log_without_a_current_one_waits_while_a_directory_is_offline() {
 }
 
 #[test]
-fn the_log_in_the_assigned_directory_is_kept_of_two_current_ones() {
-    // The state that Apache Kafka leaves when it is killed between its renames, which have the opposite order.
+fn of_two_current_logs_the_one_in_the_assigned_directory_is_kept() {
+    // The state that Apache Kafka leaves when it is killed between its two renames: it renames the future log first.
     let log_move = LogMove::begin();
     catch_up(&log_move.future, &log_move.current);
     log_move.future.rename_dir(log_move.root.path().join("1/t-0")).unwrap();

@@ -8,7 +8,7 @@ use serde::Serialize;
 /// A problem of a cluster.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct Problem {
-    /// The thing that has the problem, such as `topic orders`.
+    /// The affected resource, such as `topic orders`.
     pub subject: String,
     /// The problem.
     pub message: String,

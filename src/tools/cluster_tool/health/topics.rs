@@ -67,7 +67,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, brokers: usize
     problems
 }
 
-/// Returns the brokers of all these partitions, each once.
+/// Returns the distinct broker ids that `of` selects from these partitions, separated by commas.
 fn brokers_of(partitions: &[&PartitionState], of: impl Fn(&PartitionState) -> Vec<i32>) -> String {
     let mut ids: Vec<i32> = partitions.iter().flat_map(|partition| of(partition)).collect();
     ids.sort_unstable();

@@ -7,11 +7,10 @@ use crate::cluster::Cluster;
 use crate::partition::state::PartitionState;
 use crate::txn::hanging;
 
-/// The idle time before a transaction can count as hanging. A recent one may be unknown to its coordinator only
-/// briefly.
+/// The idle time before a transaction can count as hanging. Matches the default `transaction.max.timeout.ms`.
 const MIN_AGE_MS: i64 = 15 * 60 * 1000;
 
-/// Returns the hanging transactions. They stop consumers with `isolation.level=read_committed`.
+/// Returns the hanging transactions. They block consumers with `isolation.level=read_committed`.
 pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState]) -> Vec<Problem> {
     // Skip leaderless partitions: the topic checks already report them.
     let with_leader = partitions.iter().filter(|partition| partition.leader.is_some());

@@ -1,4 +1,5 @@
-//! The task that keeps a member in its group: heartbeats go on while records are printed (`ConsumerHeartbeatRequestManager`).
+//! The task that keeps a member in its group: heartbeats continue while records are printed
+//! (`ConsumerHeartbeatRequestManager`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,16 +15,16 @@ use crate::error::{self, ToolError};
 use crate::group::offsets;
 use crate::leaders;
 
-/// Time without any response before the command fails.
+/// The time for which failed heartbeats are retried before the command fails.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
-/// Interval between attempts to find out the names of assigned topics.
+/// The retry interval for resolving assigned topic ids to names.
 const TOPICS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A handle to the heartbeat task.
 pub struct Member {
     requests: mpsc::Sender<Request>,
     assignments: watch::Receiver<Assignment>,
-    /// The error that has ended the task.
+    /// Receives the error if the task fails.
     failure: Option<oneshot::Receiver<ToolError>>,
 }
 
@@ -31,14 +32,14 @@ pub struct Member {
 struct Request(Action, oneshot::Sender<Result<(), ToolError>>);
 
 enum Action {
-    /// Commits offsets that were read in this term.
+    /// Commits offsets consumed under the given `Assignment::term`.
     Commit(u32, BTreeMap<TopicPartition, i64>),
     Own(Assignment),
     Leave,
 }
 
 impl Member {
-    /// Starts to join a group.
+    /// Spawns the heartbeat task, which joins the group.
     pub fn join(cluster: Cluster, membership: Membership) -> Self {
         let (requests, received) = mpsc::channel(1);
         let (publisher, assignments) = watch::channel(Assignment::default());
@@ -53,7 +54,7 @@ impl Member {
         Self { requests, assignments, failure: Some(failure) }
     }
 
-    /// Waits for the next assignment. May be cancelled.
+    /// Waits for the next assignment. Cancel safe.
     ///
     /// # Errors
     /// The coordinator rejects the member, or has not responded for two minutes.
@@ -64,8 +65,8 @@ impl Member {
         }
     }
 
-    /// Commits offsets that were read in this term. Does nothing if the coordinator has removed the member since: another
-    /// one reads the records again.
+    /// Commits offsets consumed under the assignment with this `term`. Does nothing if the coordinator has removed the
+    /// member since then: the partitions' next owner reads the records again.
     ///
     /// # Errors
     /// The offsets cannot be committed.
@@ -73,7 +74,7 @@ impl Member {
         self.call(Action::Commit(term, offsets)).await
     }
 
-    /// Reports that the member reads the partitions of an assignment, and no others.
+    /// Acknowledges an assignment: the member now owns exactly these partitions.
     ///
     /// # Errors
     /// As for [`Member::assigned`].
@@ -81,7 +82,7 @@ impl Member {
         self.call(Action::Own(assignment)).await
     }
 
-    /// Leaves the group, so that others get the partitions at once.
+    /// Leaves the group, so that the partitions are reassigned immediately.
     ///
     /// # Errors
     /// The coordinator does not respond.
@@ -240,7 +241,7 @@ impl Task {
                 None => return Ok(()),
                 // The next heartbeat gets the same error, and makes the member rejoin.
                 Some(ToolError::Kafka { code, .. }) if is_removed(code) => return Ok(()),
-                // The response with the present member epoch was lost; a heartbeat returns it.
+                // The response with the current member epoch was lost; a heartbeat returns it.
                 Some(ToolError::Kafka { code, .. })
                     if code == ErrorCode::StaleMemberEpoch.code() && monotonic() < deadline =>
                 {
@@ -257,7 +258,7 @@ impl Task {
     }
 }
 
-/// Returns true for the errors of a member that has to join again.
+/// Returns true if the error means that the member must rejoin.
 fn is_removed(code: i16) -> bool {
     [ErrorCode::UnknownMemberId, ErrorCode::FencedMemberEpoch].iter().any(|error| error.code() == code)
 }

@@ -1,4 +1,4 @@
-//! The state of a member, which decides its heartbeats (`ConsumerMembershipManager`).
+//! The state of a group member, from which its heartbeats are built (`ConsumerMembershipManager`).
 //!
 //! Send [`Membership::heartbeat`] at every interval and when the owned partitions change, then call
 //! [`Membership::accept`] with the response, or [`Membership::lose`] if the coordinator has removed the member.
@@ -38,14 +38,14 @@ pub struct Membership {
     /// The member epoch; 0 before the member has joined.
     epoch: i32,
     assignment: Assignment,
-    /// The partitions that the member reads until it has revoked them.
+    /// The partitions that the member owns, including those pending revocation.
     owned: BTreeSet<TopicPartition>,
     /// True if the next heartbeat must carry all fields, because a request or response may have been lost.
     must_repeat: bool,
 }
 
 impl Membership {
-    /// Makes a member that has not joined yet.
+    /// Creates a member that has not joined yet.
     pub fn new(group: &str, topics: Vec<String>) -> Self {
         Self {
             group: group.to_owned(),
@@ -135,12 +135,12 @@ impl Membership {
         !self.must_repeat
     }
 
-    /// Repeats everything in the next heartbeat, because a response is missing.
+    /// Makes the next heartbeat carry all fields. Call it when a response may have been lost.
     pub fn repeat(&mut self) {
         self.must_repeat = true;
     }
 
-    /// The coordinator has removed the member, which then joins again without any partitions.
+    /// Resets the member after the coordinator has removed it, so that it rejoins without any partitions.
     pub fn lose(&mut self) {
         self.epoch = 0;
         self.must_repeat = true;
@@ -208,7 +208,7 @@ mod tests {
         let old = member.assignment().clone();
         member.own(old.clone());
         member.lose();
-        // An assignment from before does not count.
+        // An assignment from before the removal is ignored.
         member.own(old);
         assert_eq!((member.heartbeat().member_epoch, owned(&member.heartbeat())), (0, vec![]));
         assert_eq!(*member.assignment(), Assignment { term: 1, partitions: partitions(&[]) });

@@ -47,8 +47,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// Returns the new offsets, clamped to each partition's offset range. `selected` has the partitions to move; `None`
-    /// means all that have an offset.
+    /// Returns the new offsets, clamped to each partition's offset range. `selected` contains the partitions to move;
+    /// `None` means all that have an offset.
     ///
     /// # Errors
     /// A partition has no leader, or no committed offset that could be shifted or kept.
@@ -121,7 +121,7 @@ async fn limit(
     Ok(offsets)
 }
 
-/// Requires an offset for each partition.
+/// Returns the offset of each partition, or the first error.
 fn known(offsets: leaders::Results<i64>) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
     let offset = |(partition, offset): (TopicPartition, Result<i64, ToolError>)| match offset {
         Ok(offset) => Ok((partition, offset)),

@@ -2,8 +2,8 @@
 //! (`MemberAssignmentBalancer`).
 //!
 //! Subscribers are sorted by load. One range grows from the least loaded end: each of its members receives one
-//! partition in turn, then the level of the range rises by one. The other range grows from the most loaded end in the
-//! same way, downwards. When the levels differ by at most one, the balance cannot improve.
+//! partition in turn, then the range's level (the load of its members) rises by one. The other range grows from the
+//! most loaded end in the same way, downwards. When the levels differ by at most one, the balance cannot improve.
 
 /// The two ranges over the subscribers of one topic.
 pub(super) struct Balancer {
@@ -14,7 +14,7 @@ pub(super) struct Balancer {
     most_start: usize,
     most_end: usize,
     most_level: isize,
-    /// The position after the member that gives next.
+    /// One past the index in `members` of the next member to give up a partition.
     next_most: usize,
 }
 
@@ -61,7 +61,7 @@ impl Balancer {
         member
     }
 
-    /// Returns the member that gives the next partition; `None` if no member is left that can.
+    /// Returns the member that gives up the next partition; `None` if all members are excluded.
     pub(super) fn next_most_loaded(&mut self, loads: &[usize]) -> Option<usize> {
         if self.next_most <= self.most_start {
             let next = self.most_start.checked_sub(1).and_then(|at| self.members.get(at));

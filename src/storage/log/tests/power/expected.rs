@@ -20,7 +20,7 @@ struct Record {
 #[derive(Clone, Debug)]
 pub(super) struct ExpectedLog {
     compacted: bool,
-    /// A random number in all values, to tell this log from others of the same name.
+    /// A random number in all values, to distinguish this log from others of the same name.
     mark: u128,
     pub(super) epoch: i32,
     records: Vec<Record>,
@@ -128,7 +128,7 @@ impl ExpectedLog {
         let (start, end) = (log.start_offset().0, log.end_offset().0);
         let found = records(log);
         let promised = self.synced.0.min(self.synced.1);
-        // Without a journal, the first of several segments can disappear, if none was synced.
+        // On a file system without a journal, the first of several segments can disappear, if none was synced.
         let is_late = start > self.start && (names == Names::Journaled || promised > self.start);
         assert!(!is_late, "starts at {start}, not at {}", self.start);
         let expected = |history: &Vec<Record>| {
@@ -144,7 +144,7 @@ impl ExpectedLog {
                     let is_replaced = |record: &Record| {
                         found.iter().any(|newer| newer.key == record.key && newer.offset > record.offset)
                     };
-                    // Compaction can have removed any record below the log start offset.
+                    // Compaction may have removed any record below the log start offset.
                     let is_wanted = |record: &&Record| record.offset >= self.start;
                     found.iter().filter(is_wanted).all(|record| expected.contains(record))
                         && expected.iter().filter(is_wanted).all(|record| is_kept(record) || is_replaced(record))
@@ -165,7 +165,7 @@ impl ExpectedLog {
         if is_clean && let Some(closed) = self.closed {
             assert!(end >= closed, "ends at {end} after a clean shutdown at {closed}");
         }
-        // Leader epochs below the log start offset are removed before the checkpoint has the new start.
+        // Leader epochs below the log start offset are removed before the new log start offset is checkpointed.
         for record in found.iter().filter(|record| record.offset >= self.start) {
             assert_eq!(log.epoch_at(Offset(record.offset)), Some(LeaderEpoch(record.epoch)), "at {}", record.offset);
             let time = log.offset_for_timestamp(Timestamp(record.timestamp)).unwrap();
@@ -184,12 +184,12 @@ impl ExpectedLog {
             let Some(last) = found.iter().rfind(is_last) else { continue };
             let known = producers.iter().find(|producer| producer.producer_id == ProducerId(id));
             let known = known.map_or(-1, |producer| producer.last_data_offset.0);
-            // Compaction can have removed the last record.
+            // Compaction may have removed the last record.
             assert!(known == last.offset || self.compacted && known > last.offset, "{} {producers:?}", last.offset);
         }
     }
 
-    /// Continues with the content that was found after the power cut.
+    /// Resets the expected content to what survived the power cut.
     pub(super) fn found(&mut self, log: &Log) {
         // Records below the log start offset can come back after the next power cut.
         self.records.retain(|record| record.offset < log.start_offset().0);
