@@ -135,8 +135,9 @@ fn tools(missing: &mut Vec<String>) -> Result<()> {
         }
         println!("installing {tool} {version}");
         let package = format!("{tool}@{version}");
-        let mut command = shell::cargo(&["install", "--quiet", "--locked", "--force", &package])?;
-        command.arg("--root").arg(&root).env_remove("CARGO_TARGET_DIR");
+        // Optimizing would take minutes, and the tool runs for seconds.
+        let mut command = shell::cargo(&["install", "--debug", "--quiet", "--locked", "--force", &package])?;
+        command.arg("--root").arg(&root).env_remove("CARGO_TARGET_DIR").env("CARGO_PROFILE_DEV_DEBUG", "false");
         if shell::succeeds(command)? {
             std::fs::write(&stamp, "")?;
         } else {
