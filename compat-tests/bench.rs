@@ -62,7 +62,7 @@ pub fn bench(args: &[String]) -> Result<bool> {
     }
     let contenders = match options.value("against") {
         Some(names) => names.split(',').map(Contender::read).collect::<Result<Vec<_>>>()?,
-        None => Contender::ALL.to_vec(),
+        None => vec![Contender::Ottla, Contender::Kafka, Contender::Floor],
     };
     let scratch = Scratch::new("bench")?;
     let mut sheet = Sheet::default();

@@ -116,7 +116,7 @@ fn plan(options: &Options, contender: Contender, rounds: u64) -> Result<cluster:
     let kind = match contender {
         Contender::Ottla => Kind::Ottla,
         Contender::Kafka => Kind::Kafka,
-        Contender::Floor => bail!("the floor has no cluster mode"),
+        Contender::Floor | Contender::Metrics => bail!("a cluster can only be of ottla or kafka"),
     };
     let mut keys = Vec::new();
     let transactions = options.has("transactions");

@@ -9,6 +9,7 @@ pub mod dump_log;
 pub mod go;
 pub mod jars;
 pub mod kdc;
+pub mod metrics;
 pub mod paths;
 pub mod port;
 pub mod process;

@@ -53,7 +53,7 @@ NAMES              only the checks whose names contain one of these words
         options: "\
 --quick            small enough for every change
 --only A,B         only the rows whose names start with A or B, such as start,load-12,wide
---against A,B      only these of ottla, kafka and floor
+--against A,B      the contenders (ottla,kafka,floor); `metrics` is Ottla with metrics on, scraped every 5 seconds
 --rounds N         take the median of N rounds (3; 1 with --quick)
 --mib N            the size of the load; --seconds N its duration, --wide N the partitions in the row `wide`
 --assert           fail if a target is missed

@@ -8,9 +8,10 @@ use anyhow::{Context, Result, bail};
 
 use crate::kit::broker::{Kind, Node, api_versions};
 use crate::kit::process::Process;
-use crate::kit::{Layout, Stopwatch, jars, paths};
+use crate::kit::{Layout, Stopwatch, jars, metrics, paths};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
+const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A measured broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,16 +19,19 @@ pub enum Contender {
     Ottla,
     Kafka,
     Floor,
+    /// Ottla with `--metrics`, scraped every five seconds.
+    Metrics,
 }
 
 impl Contender {
-    pub const ALL: [Self; 3] = [Self::Ottla, Self::Kafka, Self::Floor];
+    const ALL: [Self; 4] = [Self::Ottla, Self::Kafka, Self::Floor, Self::Metrics];
 
     pub fn text(self) -> &'static str {
         match self {
             Self::Ottla => "ottla",
             Self::Kafka => "kafka",
             Self::Floor => "floor",
+            Self::Metrics => "metrics",
         }
     }
 
@@ -79,7 +83,7 @@ impl Site {
     /// The directory cannot be formatted.
     pub fn on(name: Contender, node: Node) -> Result<Self> {
         match name {
-            Contender::Ottla => node.format(Kind::Ottla)?,
+            Contender::Ottla | Contender::Metrics => node.format(Kind::Ottla)?,
             Contender::Kafka => node.format(Kind::Kafka)?,
             Contender::Floor => (),
         }
@@ -127,7 +131,21 @@ impl Site {
             }
         }
         let ready = process.started().elapsed();
+        if self.name == Contender::Metrics {
+            self.start_scraping()?;
+        }
         Ok(Running { site: self.clone(), process, ready })
+    }
+
+    /// Scrapes the metrics in the background until the node exits.
+    fn start_scraping(&self) -> Result<()> {
+        let address = metrics::address(&self.log()).context("the node has not logged the address of its metrics")?;
+        std::thread::spawn(move || {
+            while metrics::scrape(&address).is_ok() {
+                crate::pause::until(Stopwatch::start(), SCRAPE_INTERVAL);
+            }
+        });
+        Ok(())
     }
 
     /// Starts the program without waiting for it.
@@ -137,9 +155,10 @@ impl Site {
     pub fn spawn(&self) -> Result<Process> {
         let dir = self.dir();
         let mut command = match self.name {
-            Contender::Ottla => {
+            Contender::Ottla | Contender::Metrics => {
                 let mut ottla = Command::new(paths::ottla()?);
                 ottla.args(["serve", "--config"]).arg(self.node.properties());
+                ottla.args((self.name == Contender::Metrics).then_some("--metrics=0"));
                 ottla
             }
             Contender::Kafka => kafka(&self.node)?,

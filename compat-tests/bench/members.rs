@@ -28,8 +28,9 @@ const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x06joined\xff\xff\xff\xff";
 /// Session timeout, long enough that no member expires between its heartbeats.
 const SESSION_MS: i32 = 300_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Time between a member's heartbeats while its group forms.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+/// Heartbeats per second of all members together while their group forms. Members learn of a rebalance from a heartbeat,
+/// so a fixed interval would dominate the result for a small group.
+const HEARTBEATS_PER_SECOND: f64 = 5000.0;
 
 /// A group member. Several members may share a connection.
 #[derive(Debug)]
@@ -102,6 +103,7 @@ pub fn join_all(address: &str, group: &str, size: usize) -> Result<Duration> {
     let mut connections = (0..size).map(|_| Connection::open(address)).collect::<Result<Vec<_>>>()?;
     let generations: Vec<AtomicI32> = (0..size).map(|_| AtomicI32::new(-1)).collect();
     let over = AtomicBool::new(false);
+    let interval = Duration::from_secs_f64(size as f64 / HEARTBEATS_PER_SECOND);
     let watch = Stopwatch::start();
     std::thread::scope(|scope| {
         let clients: Vec<_> = connections
@@ -110,7 +112,7 @@ pub fn join_all(address: &str, group: &str, size: usize) -> Result<Duration> {
             .map(|(connection, mine)| {
                 let over = &over;
                 let client = move || {
-                    let lived = run_member(connection, group, mine, over);
+                    let lived = run_member(connection, group, interval, mine, over);
                     if lived.is_err() {
                         over.store(true, Ordering::SeqCst);
                     }
@@ -138,7 +140,13 @@ pub fn join_all(address: &str, group: &str, size: usize) -> Result<Duration> {
 }
 
 /// Runs a member as clients do: it joins, gets its assignment, sends heartbeats, and joins again after a rebalance.
-fn run_member(connection: &mut Connection, group: &str, mine: &AtomicI32, over: &AtomicBool) -> Result<()> {
+fn run_member(
+    connection: &mut Connection,
+    group: &str,
+    heartbeat_interval: Duration,
+    mine: &AtomicI32,
+    over: &AtomicBool,
+) -> Result<()> {
     let mut member = Member::new(group);
     while !over.load(Ordering::SeqCst) {
         mine.store(-1, Ordering::SeqCst);
@@ -149,7 +157,7 @@ fn run_member(connection: &mut Connection, group: &str, mine: &AtomicI32, over: 
             error => bail!("SyncGroup returned error {error}"),
         }
         loop {
-            pause::until(Stopwatch::start(), HEARTBEAT_INTERVAL);
+            pause::until(Stopwatch::start(), heartbeat_interval);
             if over.load(Ordering::SeqCst) {
                 break;
             }

@@ -72,8 +72,18 @@ impl Sheet {
 
     /// Returns a table with medians, and Ottla's ratio to the others.
     pub fn markdown(&self) -> String {
-        let mut text = String::from("| | unit | ottla | kafka | floor | ottla/kafka | ottla/floor | aim |\n");
-        text.push_str("|---|---|---:|---:|---:|---:|---:|---|\n");
+        let mut others = vec![Contender::Kafka, Contender::Floor];
+        if self.0.iter().any(|line| line.samples.contains_key(&Contender::Metrics)) {
+            others.push(Contender::Metrics);
+        }
+        let cells =
+            |cell: &dyn Fn(Contender) -> String| others.iter().copied().map(cell).collect::<Vec<_>>().join(" | ");
+        let mut text = format!(
+            "| | unit | ottla | {} | {} | aim |\n|---|---|---:|{}---|\n",
+            cells(&|other| other.text().to_owned()),
+            cells(&|other| format!("ottla/{}", other.text())),
+            "---:|".repeat(2 * others.len()),
+        );
         for line in &self.0 {
             let figure = |contender| line.median(contender).map_or("-".to_owned(), |value| format!("{value:.2}"));
             let ratio = |contender| line.ratio(contender).map_or("-".to_owned(), |value| format!("{value:.3}"));
@@ -89,14 +99,12 @@ impl Sheet {
             // Writing to a String never fails.
             let _ = writeln!(
                 text,
-                "| {} | {} | {} | {} | {} | {} | {} | {aim} |",
+                "| {} | {} | {} | {} | {} | {aim} |",
                 line.title,
                 line.unit.text(),
                 figure(Contender::Ottla),
-                figure(Contender::Kafka),
-                figure(Contender::Floor),
-                ratio(Contender::Kafka),
-                ratio(Contender::Floor),
+                cells(&figure),
+                cells(&ratio),
             );
         }
         text

@@ -2,21 +2,18 @@
 //! a Java client pushes are exported too.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
 use super::Entry;
 use super::harness::Harness;
-use crate::kit::{Cluster, Kind, Layout, Stopwatch, programs};
+use crate::kit::{Cluster, Kind, Layout, Stopwatch, metrics, programs};
 
 const TOPIC: &str = "measured";
 const GROUP: &str = "billing";
 /// Time limit for an event to show up in the metrics.
 const TIMEOUT: Duration = Duration::from_secs(30);
-const SCRAPE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub fn entries() -> Vec<Entry> {
     vec![Entry::isolated("metrics", run)]
@@ -79,26 +76,13 @@ fn wait_for(cluster: &Cluster, text: &str) -> Result<()> {
 
 /// Scrapes the metrics of each node.
 fn pages(cluster: &Cluster) -> Result<Vec<String>> {
-    addresses(cluster)?.iter().map(|address| get(address, "/metrics")).collect()
+    addresses(cluster)?.iter().map(|address| metrics::scrape(address)).collect()
 }
 
 /// Returns the address of the HTTP server of each node.
 ///
 /// # Errors A node has not logged its address.
 pub fn addresses(cluster: &Cluster) -> Result<Vec<String>> {
-    let address = |log: String| {
-        let found = log.lines().find_map(|line| line.rsplit_once("metrics are served on http://")?.1.split('/').next());
-        found.map(str::to_owned).context("no node has logged the address of its metrics")
-    };
+    let address = |log: String| metrics::address(&log).context("a node has not logged the address of its metrics");
     cluster.running().map(|broker| address(std::fs::read_to_string(broker.node().log(Kind::Ottla))?)).collect()
-}
-
-fn get(address: &str, path: &str) -> Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(SCRAPE_TIMEOUT))?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    ensure!(response.starts_with("HTTP/1.1 200 "), "{response}");
-    Ok(response)
 }
