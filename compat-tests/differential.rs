@@ -134,7 +134,8 @@ pub fn bytes(folder: &Path, judged: Kind, show: bool) -> Result<String> {
 
 /// Compares broker startup with unusual lines in `server.properties`.
 ///
-/// # Errors A broker does not start, or the brokers behave differently.
+/// # Errors
+/// A broker does not start, or the brokers behave differently.
 pub fn starts(folder: &Path, judged: Kind) -> Result<String> {
     let expected = startup::run(Kind::Kafka, &folder.join("kafka"))?;
     let actual = startup::run(judged, &folder.join("judged"))?;

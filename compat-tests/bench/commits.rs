@@ -51,7 +51,8 @@ impl Measurement {
 
     /// Adds the result of another measurement.
     ///
-    /// # Errors The histograms cannot be merged.
+    /// # Errors
+    /// The histograms cannot be merged.
     pub fn add(&mut self, measurement: &Self) -> Result<()> {
         self.latency.add(&measurement.latency)?;
         self.seconds += measurement.seconds;

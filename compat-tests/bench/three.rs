@@ -171,7 +171,8 @@ impl Three {
 
     /// Runs `act` for each of these nodes in parallel, with the node's address and its own argument.
     ///
-    /// # Errors `act` fails for a node.
+    /// # Errors
+    /// `act` fails for a node.
     pub fn each<W: Sync, T: Send>(
         &self,
         works: &BTreeMap<i32, W>,

@@ -81,7 +81,8 @@ fn pages(cluster: &Cluster) -> Result<Vec<String>> {
 
 /// Returns the address of the HTTP server of each node.
 ///
-/// # Errors A node has not logged its address.
+/// # Errors
+/// A node has not logged its address.
 pub fn addresses(cluster: &Cluster) -> Result<Vec<String>> {
     let address = |log: String| metrics::address(&log).context("a node has not logged the address of its metrics");
     cluster.running().map(|broker| address(std::fs::read_to_string(broker.node().log(Kind::Ottla))?)).collect()

@@ -42,7 +42,8 @@ impl Producer {
 
     /// Stops the tool, and compares the topic with the acknowledgements that it printed.
     ///
-    /// # Errors The first record that is lost, duplicated, out of order, or not at its acknowledged offset.
+    /// # Errors
+    /// The first record that is lost, duplicated, out of order, or not at its acknowledged offset.
     pub fn finish(self, connection: &mut Connection) -> Result<String> {
         self.process.terminate(TIMEOUT)?;
         let output = std::fs::read_to_string(&self.output)?;

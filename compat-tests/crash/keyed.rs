@@ -93,7 +93,8 @@ pub fn expected(producer: usize, acknowledged: u64) -> Last {
 
 /// Compares a partition with the acknowledgements of its producers.
 ///
-/// # Errors The first key whose last value is lost or outdated, or the first record that is not at its acknowledged
+/// # Errors
+/// The first key whose last value is lost or outdated, or the first record that is not at its acknowledged
 /// offset.
 pub fn verify(batches: &[StoredBatch], loads: &[&Load]) -> Result<()> {
     let mut last_records = last_records(batches, true)?;

@@ -176,7 +176,8 @@ impl Load {
 
     /// Marks the oldest unacknowledged batch as acknowledged at this offset.
     ///
-    /// # Errors No batch is pending.
+    /// # Errors
+    /// No batch is pending.
     pub fn acknowledge(&mut self, offset: i64) -> Result<()> {
         let done = self.pending.pop_front().context("a response without a request")?;
         self.acks.push((done.first, done.count, offset));

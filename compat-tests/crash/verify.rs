@@ -30,7 +30,8 @@ pub fn read(connection: &mut Connection, topic: &str, partition: i32) -> Result<
 
 /// Verifies the records of all producers in both partitions. Returns the number of records.
 ///
-/// # Errors The first record that is lost, duplicated, out of order, or not at its acknowledged offset.
+/// # Errors
+/// The first record that is lost, duplicated, out of order, or not at its acknowledged offset.
 pub fn verify_all(connection: &mut Connection, loads: &[Load]) -> Result<u64> {
     let mut total = 0;
     for partition in 0..PARTITIONS {

@@ -18,7 +18,8 @@ const PRINTED: usize = 400;
 /// Compares two runs of a script. Each line that only one side has must be listed, and each entry of the list must
 /// match something.
 ///
-/// # Errors There are unlisted differences or unused entries; the error lists them.
+/// # Errors
+/// There are unlisted differences or unused entries; the error lists them.
 #[expect(clippy::print_stdout, reason = "--show is for the person at the terminal")]
 pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> Result<String> {
     ensure!(expected.len() == actual.len(), "{} steps against {}", expected.len(), actual.len());
@@ -81,7 +82,8 @@ pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> 
 
 /// Checks that the script sends every advertised version of every API.
 ///
-/// # Errors A version is not sent; the error lists all such versions.
+/// # Errors
+/// A version is not sent; the error lists all such versions.
 pub fn coverage(steps: &[Step], advertised: &[(i16, i16, i16)]) -> Result<()> {
     let sent: BTreeSet<(i16, i16)> = steps.iter().filter_map(|step| step.api).collect();
     let all = advertised.iter().flat_map(|(key, low, high)| (*low..=*high).map(|version| (*key, version)));

@@ -128,7 +128,8 @@ fn ids(line: &str) -> String {
 
 /// Compares the records of all partitions.
 ///
-/// # Errors The records of a partition or their order differ. The order of adjacent records of the same type is
+/// # Errors
+/// The records of a partition or their order differ. The order of adjacent records of the same type is
 /// ignored: Apache Kafka writes the member records of one operation in hash map order.
 pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
     ensure!(expected.keys().eq(actual.keys()), "partitions {:?} against {:?}", expected.keys(), actual.keys());

@@ -234,7 +234,8 @@ impl Broker {
 
     /// Sends SIGTERM and waits for the exit. The node can be started again.
     ///
-    /// # Errors The broker does not exit in time, or its exit status is neither 0 nor 143 (a JVM's status after
+    /// # Errors
+    /// The broker does not exit in time, or its exit status is neither 0 nor 143 (a JVM's status after
     /// SIGTERM).
     pub fn stop(self) -> Result<Node> {
         let status = self.process.terminate(STOP_TIMEOUT)?;

@@ -169,7 +169,8 @@ impl Cluster {
 
     /// Waits until the metadata of every running broker lists exactly the running brokers.
     ///
-    /// # Errors A broker still lists a different set of brokers after the time limit.
+    /// # Errors
+    /// A broker still lists a different set of brokers after the time limit.
     pub fn wait_for_brokers(&self) -> Result<()> {
         let since = Stopwatch::start();
         let mut expected: Vec<i32> = self.running().map(|it| it.node().layout().node_id).collect();

@@ -26,7 +26,8 @@ pub struct Output {
 impl Output {
     /// Returns stdout if the exit status is 0.
     ///
-    /// # Errors The exit status is nonzero; the error contains the whole output.
+    /// # Errors
+    /// The exit status is nonzero; the error contains the whole output.
     pub fn ok(self) -> Result<String> {
         if self.status != 0 {
             bail!("exit {}\n{}{}", self.status, self.stdout, self.stderr);

@@ -47,7 +47,8 @@ pub fn wait_for_coordinator(connection: &mut Connection, id: &str) -> Result<()>
 
 /// Waits until a transactional id has a coordinator. The request creates `__transaction_state` if it does not exist.
 ///
-/// # Errors No coordinator is found in time.
+/// # Errors
+/// No coordinator is found in time.
 pub fn wait_for_transaction_coordinator(connection: &mut Connection, id: &str) -> Result<()> {
     let since = Stopwatch::start();
     let find = FindCoordinatorRequest::default().with_key(group(id).0).with_key_type(1);

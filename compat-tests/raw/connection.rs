@@ -89,7 +89,8 @@ impl Connection {
 
     /// Sends a frame with the next correlation id and waits for its response.
     ///
-    /// # Errors The connection is closed, or the response has the wrong correlation id.
+    /// # Errors
+    /// The connection is closed, or the response has the wrong correlation id.
     pub fn exchange(&mut self, mut frame: Vec<u8>) -> Result<Bytes> {
         let id = self.send(&mut frame)?;
         let response = self.receive()?;

@@ -332,7 +332,8 @@ impl Running {
     /// Stops in order: hands partition leadership over, refuses clients, flushes the logs, and marks the directories as
     /// cleanly shut down.
     ///
-    /// # Errors A log or checkpoint could not be written; the logs are recovered at the next startup.
+    /// # Errors
+    /// A log or checkpoint could not be written; the logs are recovered at the next startup.
     pub fn stop(self) -> NodeFuture<'static, anyhow::Result<()>> {
         Box::pin(self.stop_node())
     }

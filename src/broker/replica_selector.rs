@@ -20,7 +20,8 @@ const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
 
 /// Rejects unknown selectors: no Java class can be loaded here.
 ///
-/// # Errors `replica.selector.class` names an unsupported class.
+/// # Errors
+/// `replica.selector.class` names an unsupported class.
 pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
     match config.replication.selector_class.as_deref() {
         None | Some("" | BY_RACK | LEADER) => Ok(()),

@@ -19,7 +19,8 @@ pub enum Partitioner {
 impl Partitioner {
     /// Checks that the keys of each partition are where the partitioner puts them.
     ///
-    /// # Errors A key is in the wrong partition.
+    /// # Errors
+    /// A key is in the wrong partition.
     pub fn check(self, found: &[Vec<Vec<u8>>]) -> Result<()> {
         let count = found.len();
         for (partition, keys) in found.iter().enumerate() {

@@ -45,7 +45,8 @@ impl Program {
 
     /// Waits until the program has printed `ready` for the nth time.
     ///
-    /// # Errors The program ends or reaches the time limit first.
+    /// # Errors
+    /// The program ends or reaches the time limit first.
     pub fn ready(&self, nth: usize) -> Result<()> {
         let count = |output: &Output| output.lines.iter().filter(|line| *line == "ready").count();
         let waits = |output: &mut Output| count(output) < nth && !output.ended;

@@ -55,7 +55,8 @@ pub struct LogText<'a> {
 impl LogText<'_> {
     /// Returns every segment with its batches and records, and the names of all files in the partition's directory.
     ///
-    /// # Errors A file is damaged, or a delete horizon matches no cleaner pass.
+    /// # Errors
+    /// A file is damaged, or a delete horizon matches no cleaner pass.
     pub fn files(&self) -> Result<String> {
         let dir = self.log_dir.join(self.partition);
         let (mut text, mut producers) = (String::new(), Vec::new());

@@ -64,7 +64,8 @@ impl Member {
 
     /// Sends SIGTERM: the member commits, and leaves the group if it is dynamic.
     ///
-    /// # Errors The process does not end, or has an unexpected exit status.
+    /// # Errors
+    /// The process does not end, or has an unexpected exit status.
     pub fn stop(&self) -> Result<()> {
         let status = self.process.terminate(STOP_TIMEOUT)?;
         ensure!(status.code() == Some(143), "{} ended with {status}:\n{}", self.name, self.process.log_tail());
@@ -103,7 +104,8 @@ impl Member {
 
     /// Returns the offsets that the member has read, in order.
     ///
-    /// # Errors An event is malformed, or a commit failed for a reason other than a rebalance.
+    /// # Errors
+    /// An event is malformed, or a commit failed for a reason other than a rebalance.
     pub fn read(&self) -> Result<Vec<ReadOffsets>> {
         let mut read = Vec::new();
         for event in self.events()? {

@@ -73,7 +73,8 @@ impl TopicChanges {
     /// Compares the metadata with the responses, and waits until each topic has a leader that responds. Accepts either
     /// outcome of the request that was in flight.
     ///
-    /// # Errors A topic is lost, exists although it was deleted, or has the wrong configuration value.
+    /// # Errors
+    /// A topic is lost, exists although it was deleted, or has the wrong configuration value.
     pub fn check(&mut self, connection: &mut Connection) -> Result<()> {
         if let Some(name) = self.pending.take() {
             let was = self.topics.remove(&name);

@@ -43,7 +43,8 @@ impl Written {
         format!("{}:{}:{}", self.producer, self.transaction, self.record)
     }
 
-    /// # Errors The value was not produced by [`Written::value`].
+    /// # Errors
+    /// The value was not produced by [`Written::value`].
     pub fn read(value: &[u8]) -> Result<Self> {
         let text = std::str::from_utf8(value)?;
         let mut fields = text.split(':');

@@ -65,7 +65,8 @@ impl<'a> Producer<'a> {
 
     /// Writes transactions until no more are wanted. Leaves the last one open, so that it has to time out.
     ///
-    /// # Errors An unexpected error code, or a request that never succeeds.
+    /// # Errors
+    /// An unexpected error code, or a request that never succeeds.
     pub fn run(&mut self, run: &TestRun) -> Result<()> {
         while run.wants_records() {
             let mut instance = self.client.init(self.versions, TIMEOUT_MS)?;
