@@ -30,7 +30,7 @@ mod state;
 mod suites;
 mod tokens;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use crate::kit::{Check, Report};
 use harness::Harness;
@@ -90,7 +90,12 @@ pub fn compat(args: &[String]) -> Result<bool> {
     .into_iter()
     .flatten()
     .filter(|entry| options.names.is_empty() || options.names.iter().any(|part| entry.name.contains(part.as_str())))
+    .filter(|entry| !(entry.own_directory && options.address.is_some()))
     .collect();
+    for part in &options.names {
+        let is_known = entries.iter().any(|entry| entry.name.contains(part.as_str()));
+        ensure!(is_known, "`{part}` selects no check with these options; `--list --all` prints all names");
+    }
     if options.list {
         entries.iter().for_each(|entry| println!("{}", entry.name));
         return Ok(true);
@@ -102,7 +107,6 @@ pub fn compat(args: &[String]) -> Result<bool> {
     for (entries, threads) in [(timed, 1), (others, options.threads)] {
         let checks: Vec<Check<'_>> = entries
             .into_iter()
-            .filter(|entry| !(entry.own_directory && options.address.is_some()))
             .map(|entry| Check::new(entry.name.as_str(), || (entry.run)(&harness, &entry.name)))
             .collect();
         report.run(&checks, threads);

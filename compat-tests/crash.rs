@@ -64,7 +64,7 @@ pub fn crash(args: &[String]) -> Result<bool> {
     let of_cluster = options.has("cluster");
     let power = options.has("power") || options.value("act").is_some_and(|act| ["power", "blackout"].contains(&act));
     if power && let Err(why) = power::mounts::enter() {
-        say(&format!("NOT RUN: power cuts, because disks cannot be mounted here: {why:#}\n1 passed, 0 failed"));
+        say(&format!("NOT RUN: power cuts, because disks cannot be mounted here: {why:#}\n0 passed, 0 failed"));
         return Ok(true);
     }
     let (all, few) = match (power, of_cluster) {
@@ -80,6 +80,10 @@ pub fn crash(args: &[String]) -> Result<bool> {
     let scratch = Scratch::new("crash")?;
     say(&format!("{} in {}, seed {seed}", contender.text(), scratch.path().display()));
     let mut rng = Rng::new(seed);
+    if power && let Err(why) = power::test_file_systems(scratch.path(), &mut rng) {
+        say(&format!("NOT RUN: power cuts, because they cannot be simulated here: {why:#}\n0 passed, 0 failed"));
+        return Ok(true);
+    }
     let result = match options.has("compaction") {
         _ if of_cluster && power => {
             cluster::run_power_cuts(&plan(&options, contender, rounds)?, scratch.path(), &mut rng)

@@ -43,6 +43,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use crate::kit::stopwatch::now_ms;
 use crate::kit::{Broker, Cluster, Kind, Layout, Tools};
 use client::Client;
+pub use generated::{Names, one_of_each_named};
 
 /// A part of the script. It sees only one of the two brokers.
 type Part = fn(&mut Client) -> Result<()>;
@@ -204,8 +205,8 @@ pub fn authorizer(folder: &Path) -> Result<String> {
 /// A node does not start, or a response differs.
 pub fn bearer_tokens(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     let keys = folder.join("keys.json");
-    let messages = bearer_tokens::messages(&keys)?;
-    let run = |kind, dir| bearer_tokens::run(kind, &folder.join(dir), layout(), &keys, &messages);
+    let signing = bearer_tokens::create_key(&keys)?;
+    let run = |kind, dir| bearer_tokens::run(kind, &folder.join(dir), layout(), &keys, &signing);
     let (actual, expected) = std::thread::scope(|scope| {
         let expected = scope.spawn(|| run(Kind::Kafka, "kafka"));
         let actual = run(judged, "judged");

@@ -78,9 +78,16 @@ fn large(harness: &Harness, name: &str) -> Result<String> {
     let address = &harness.judged()?.address;
     let folder = harness.folder(name)?;
     let mut args = vec!["-P".to_owned(), "-t".into(), "k-large".into(), "-p".into(), "1".into()];
+    let mut expected = String::new();
     for n in 0..4_u8 {
         let path = folder.join(n.to_string());
-        std::fs::write(&path, vec![b'a' + n; 999_900])?;
+        // Each piece of ten bytes is unique, so that misplaced bytes are detected too.
+        let mut value = String::new();
+        for piece in 0..99_990 {
+            write!(value, "{n}:{piece:07},")?;
+        }
+        writeln!(expected, "{n} 999900 {value}")?;
+        std::fs::write(&path, value)?;
         args.push(path.display().to_string());
     }
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -89,13 +96,9 @@ fn large(harness: &Harness, name: &str) -> Result<String> {
         let text =
             kcat(address, &["-C", "-e", "-q", "-t", "k-large", "-p", "1", "-X", small, "-f", "%o %S %s\\n"], b"")?
                 .ok()?;
-        let seen: Vec<(Option<&str>, usize)> = text.lines().map(|line| (line.get(..9), line.len())).collect();
-        let expected: Vec<String> =
-            ["a", "b", "c", "d"].iter().enumerate().map(|(n, c)| format!("{n} 999900 {c}")).collect();
-        if seen.iter().map(|(head, _)| head.unwrap_or_default()).ne(expected.iter().map(|it| &it[..9]))
-            || seen.iter().any(|(_, len)| *len != 999_909)
-        {
-            bail!("with {small} the consumer read {seen:?}");
+        if text != expected {
+            let at = text.bytes().zip(expected.bytes()).take_while(|(read, written)| read == written).count();
+            bail!("with {small} the output differs at byte {at}: it has {} of {} bytes", text.len(), expected.len());
         }
     }
     Ok(String::new())

@@ -81,15 +81,14 @@ impl Act {
     }
 }
 
-/// Returns the file systems on which power cuts can be simulated here. Verifies first that each really loses unsynced
-/// writes.
-pub fn file_systems(dir: &Path, rng: &mut Rng) -> Result<Vec<FileSystem>> {
+/// Verifies that power cuts can be simulated here: each file system must really lose unsynced writes.
+pub fn test_file_systems(dir: &Path, rng: &mut Rng) -> Result<()> {
     let kinds = FileSystem::all();
     ensure!(!kinds.is_empty(), "there is neither mkfs.ext4 nor mkfs.xfs");
     for kind in &kinds {
         disk::test_power_loss(*kind, dir, rng)?;
     }
-    Ok(kinds)
+    Ok(())
 }
 
 /// Pauses a node and cuts the power of its disk, so that no later write reaches the disk; then kills the node.
@@ -112,21 +111,13 @@ fn pause_all_threads(process: &Process) {
     }
 }
 
-/// Runs rounds on each file system, fewer on the second; `act` selects one scenario. Does nothing if this machine
-/// does not allow mounting disks.
+/// Runs rounds on each file system, fewer on the second; `act` selects one scenario.
 ///
 /// # Errors
 /// A synced record is lost, the log has records that it must not have, or a node does not start.
 pub fn run_all(contender: Contender, dir: &Path, rounds: u64, act: Option<&str>, rng: &mut Rng) -> Result<()> {
     let acts = act.map(Act::read).transpose()?.map_or(Act::TURNS.to_vec(), |act| vec![act]);
-    let kinds = match file_systems(dir, rng) {
-        Ok(kinds) => kinds,
-        Err(why) => {
-            say(&format!("NOT RUN: power cuts, because they cannot be simulated here: {why:#}"));
-            return Ok(());
-        }
-    };
-    for (n, kind) in kinds.into_iter().enumerate() {
+    for (n, kind) in FileSystem::all().into_iter().enumerate() {
         let rounds = if n == 0 { rounds } else { rounds.div_ceil(4) };
         run_rounds(contender, &dir.join(kind.text()), kind, (rounds, &acts), rng).with_context(|| kind.text())?;
     }

@@ -21,23 +21,27 @@ const LOGIN: &str = "unsecuredLoginStringClaim_sub=\"broker\"";
 /// The message with which a client acknowledges the server's error challenge (RFC 7628).
 const CONFIRMATION: &[u8] = b"\x01";
 
-/// The messages of the clients, each with a label. Both brokers get the same ones.
-pub struct Messages {
+/// The messages of the clients, each with a label.
+struct Messages {
     unsecured: Vec<(String, String)>,
     signed: Vec<(String, String)>,
 }
 
-/// Creates a key and the tokens, and writes the public key to a file.
+/// Creates a key pair, writes the public key to a file, and returns the private key.
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn messages(keys: &Path) -> Result<Messages> {
+pub fn create_key(keys: &Path) -> Result<EncodingKey> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let (x, y) = key.der_bytes().get(1..).and_then(|point| point.split_at_checked(32)).context("no point")?;
     let jwk = json!({"kty": "EC", "crv": "P-256", "kid": "one", "x": url(x), "y": url(y), "use": "sig"});
     let unknown = json!({"kty": "new", "kid": "two"});
     std::fs::write(keys, json!({"keys": [unknown, jwk]}).to_string())?;
+    Ok(EncodingKey::from_ec_der(&key.serialize_der()))
+}
 
+/// Creates the tokens, with times relative to now.
+fn messages(signing: &EncodingKey) -> Result<Messages> {
     let now = i64::try_from(stopwatch::now_ms())? / 1_000;
     let valid = json!({
         "sub": "alice", "iat": now - 100, "exp": now + 7_200, "aud": "kafka", "iss": "idp", "scope": ["read", "write"]
@@ -67,7 +71,6 @@ pub fn messages(keys: &Path) -> Result<Messages> {
         ("a scope twice", json!({"scope": ["read", "read", "write"]})),
     ];
     let (mut unsecured, mut signed) = (Vec::new(), Vec::new());
-    let signing = EncodingKey::from_ec_der(&key.serialize_der());
     let header = |algorithm, kid: Option<&str>| Header { kid: kid.map(str::to_owned), ..Header::new(algorithm) };
     let known = header(Algorithm::ES256, Some("one"));
     let none = |claims: &Value| format!("{}.{}.", url(br#"{"alg":"none"}"#), url(claims.to_string().as_bytes()));
@@ -80,7 +83,7 @@ pub fn messages(keys: &Path) -> Result<Messages> {
             }
         }
         unsecured.push((label.to_owned(), message(&none(&claims))));
-        signed.push((label.to_owned(), message(&encode(&known, &claims, &signing)?)));
+        signed.push((label.to_owned(), message(&encode(&known, &claims, signing)?)));
     }
     let other = EncodingKey::from_ec_der(&KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?.serialize_der());
     let secret = EncodingKey::from_secret(b"secret");
@@ -88,8 +91,8 @@ pub fn messages(keys: &Path) -> Result<Messages> {
         ("no signature", none(&valid)),
         ("another key", encode(&known, &valid, &other)?),
         ("another algorithm", encode(&header(Algorithm::HS256, Some("one")), &valid, &secret)?),
-        ("an unknown key id", encode(&header(Algorithm::ES256, Some("new")), &valid, &signing)?),
-        ("no key id", encode(&header(Algorithm::ES256, None), &valid, &signing)?),
+        ("an unknown key id", encode(&header(Algorithm::ES256, Some("new")), &valid, signing)?),
+        ("no key id", encode(&header(Algorithm::ES256, None), &valid, signing)?),
         ("two parts", "a.b".to_owned()),
         ("garbage", "garbage".to_owned()),
     ] {
@@ -126,7 +129,7 @@ fn url(bytes: &[u8]) -> String {
 ///
 /// # Errors
 /// The node does not start.
-pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, messages: &Messages) -> Result<Vec<Step>> {
+pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &EncodingKey) -> Result<Vec<Step>> {
     let (unsecured, signed) = (port::free()?, port::free()?);
     let layout = layout
         .with_listener("UNSECURED", "SASL_PLAINTEXT", unsecured)
@@ -143,6 +146,8 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, messages: &Messa
         .with("sasl.oauthbearer.expected.audience", "kafka,other")
         .with("sasl.oauthbearer.expected.issuer", "idp");
     let mut client = Client::new(Node::new(dir, layout)?.start(kind)?)?;
+    // Create the tokens only now: a start may take longer than the 30 seconds of clock skew that the broker allows.
+    let messages = messages(signing)?;
     for (part, port, messages) in
         [("unsecured tokens", unsecured, &messages.unsecured), ("signed tokens", signed, &messages.signed)]
     {

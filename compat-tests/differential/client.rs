@@ -5,6 +5,7 @@
 //! the end [`Client::take_steps`].
 
 use std::fmt::Debug;
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -294,8 +295,8 @@ impl Client {
         let length = i32::try_from(bytes.len() - 4)?;
         bytes.splice(..4, length.to_be_bytes());
         let lines = match self.exchange(bytes)? {
-            None => vec!["closed".to_owned()],
-            Some(response) => {
+            Err(why) => vec![why],
+            Ok(response) => {
                 // Skip the header: the correlation id, plus tagged fields in all flexible headers but that of
                 // ApiVersions (KIP-511).
                 let header =
@@ -342,7 +343,7 @@ impl Client {
         Ok(result.ok())
     }
 
-    /// Sends raw bytes with a length prefix, and records the bytes of the response or that the connection was closed.
+    /// Sends raw bytes with a length prefix, and records the bytes of the response or why there is none.
     ///
     /// # Errors
     /// The broker does not accept the connection.
@@ -352,10 +353,10 @@ impl Client {
         let mut connection = Connection::open(&self.address)?;
         let mut frame = i32::try_from(body.len())?.to_be_bytes().to_vec();
         frame.extend_from_slice(body);
-        let result = connection.send(&mut frame).and_then(|_| connection.receive());
+        let result = connection.send_unchanged(&frame).and_then(|()| connection.receive());
         let line = match result {
             Ok(bytes) => self.normalizer.bytes(&bytes),
-            Err(_) => "closed".to_owned(),
+            Err(error) => failure(&error),
         };
         let line = self.normalizer.normalize(&line);
         self.push(label, None, vec![line]);
@@ -370,9 +371,11 @@ impl Client {
         self.watch = Stopwatch::start();
         let mut connection = Connection::open(&self.address)?;
         let mut bytes = frame(0, version, request)?;
-        let alive = connection.send(&mut bytes).is_ok()
-            && connection.call(0, &kafka_protocol::messages::ApiVersionsRequest::default()).is_ok();
-        self.record(label, R::KEY, version, vec![if alive { "no response, still open" } else { "closed" }.to_owned()]);
+        let line = match connection.send(&mut bytes).and_then(|_| connection.call(0, &ApiVersionsRequest::default())) {
+            Ok(_) => "no response, still open".to_owned(),
+            Err(error) => failure(&error),
+        };
+        self.record(label, R::KEY, version, vec![line]);
         Ok(())
     }
 
@@ -509,22 +512,25 @@ impl Client {
         self.steps.push(Step { label: format!("{}: {label}", self.part), lines, api, took_ms });
     }
 
-    /// Returns the bytes of the response, `None` if the connection was closed.
-    fn exchange(&mut self, bytes: Vec<u8>) -> Result<Option<Bytes>> {
+    /// Returns the bytes of the response, or the reason why there is none.
+    fn exchange(&mut self, bytes: Vec<u8>) -> Result<Result<Bytes, String>> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.open()?,
         };
-        let Ok(response) = connection.exchange(bytes) else { return Ok(None) };
-        self.connection = Some(connection);
-        Ok(Some(response))
+        let response = connection.exchange(bytes).map_err(|error| failure(&error));
+        self.connection = response.is_ok().then_some(connection);
+        Ok(response)
     }
 
     /// Returns the response, or the reason why there is none.
     fn try_call<R: Request>(&mut self, version: i16, request: &R) -> Result<Result<R::Response, String>> {
         self.watch = Stopwatch::start();
         let Ok(bytes) = frame(0, version, request) else { return Ok(Err("cannot be encoded".to_owned())) };
-        let Some(mut body) = self.exchange(bytes)? else { return Ok(Err("closed".to_owned())) };
+        let mut body = match self.exchange(bytes)? {
+            Ok(body) => body,
+            Err(why) => return Ok(Err(why)),
+        };
         let whole = body.clone();
         let read = ResponseHeader::decode(&mut body, R::Response::header_version(version))
             .and_then(|_| R::Response::decode(&mut body, version));
@@ -532,5 +538,27 @@ impl Client {
             Ok(response) if body.is_empty() => Ok(response),
             _ => Err(format!("cannot be decoded: {whole:?}")),
         })
+    }
+}
+
+/// Describes why a request has no response. A broker that hangs must not look like one that closes the connection.
+fn failure(error: &anyhow::Error) -> String {
+    match error.downcast_ref::<io::Error>().map(io::Error::kind) {
+        Some(ErrorKind::WouldBlock | ErrorKind::TimedOut) => "timed out".to_owned(),
+        Some(_) => "closed".to_owned(),
+        None => format!("{error:#}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_differs_from_a_closed_connection() {
+        let of = |kind: ErrorKind| failure(&anyhow::Error::new(io::Error::from(kind)).context("receiving"));
+        assert_eq!(of(ErrorKind::WouldBlock), "timed out");
+        assert_eq!(of(ErrorKind::UnexpectedEof), "closed");
+        assert_eq!(of(ErrorKind::ConnectionReset), "closed");
     }
 }

@@ -83,7 +83,7 @@ pub const LISTED: &[Difference] = &[
         reason: "The documentation has another wording.",
     },
     Difference {
-        step: r"Configs v[0-9]+ .*\b8 |AlterConfigs v. (validate only )?logger$",
+        step: r"Configs v[0-9]+ ( |changed |after all |validate only )?8 |AlterConfigs v. (validate only )?logger$",
         line: r"",
         reason: "Log levels cannot change at run time: RUST_LOG sets them at startup.",
     },
@@ -93,8 +93,8 @@ pub const LISTED: &[Difference] = &[
         reason: "The error message names the unknown resource type; that of Apache Kafka is generic.",
     },
     Difference {
-        step: r"IncrementalAlterConfigs v. .*metric.reporters|DescribeConfigs v4 (changed|after all) 4 7 ",
-        line: r"metric.reporters|JmxReporter|x\.Y|error_|config_source|synonyms|value",
+        step: r"IncrementalAlterConfigs v. (validate only )?4 7 metric\.reporters 2 ",
+        line: r"error_(code|message)",
         reason: "Ottla cannot load Java classes.",
     },
     Difference {

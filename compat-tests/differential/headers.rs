@@ -28,7 +28,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     for v in 0..=2 {
         client.send_sorted("", v, &ApiVersionsRequest::default(), |it| it.api_keys.retain(|api| api.api_key == 18))?;
     }
-    // A request header: API key, version, correlation id (overwritten on sending), null client id.
+    // A request header: API key, version, correlation id, null client id.
     let header =
         |key: i16, version: i16| [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7, 0xff, 0xff]].concat();
     for version in [5, 99, i16::MAX, -1, i16::MIN] {

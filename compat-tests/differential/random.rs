@@ -154,7 +154,9 @@ fn action(rng: &mut Rng) -> Action {
             }
         }
         6 => Action::DeleteRecords(i64::from(small(rng, 25)) - 2),
-        7 | 8 => Action::ListOffsets(i64::from(small(rng, 35)) * 10 - 30),
+        // The special timestamps: latest offset (-1), earliest offset (-2), and largest timestamp (-3).
+        7 | 8 if rng.below(4) == 0 => Action::ListOffsets(-1 - i64::from(small(rng, 3))),
+        7 | 8 => Action::ListOffsets(i64::from(small(rng, 32)) * 10),
         9 | 10 => Action::Fetch(i64::from(small(rng, 40)), small(rng, 600), small(rng, 3)),
         11 | 12 => Action::FetchInSession((rng.below(2) == 0).then(|| i64::from(small(rng, 40)))),
         13 => Action::OffsetForLeaderEpoch(small(rng, 4) - 2, small(rng, 4) - 2),

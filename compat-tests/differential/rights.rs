@@ -211,7 +211,13 @@ fn tokens(client: &mut Client, users: u16) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the coordinators of the group and of the transactional id have loaded.
+/// Returns the request of a producer without a transactional id. The codec's default is an empty id, not null.
+fn idempotent_producer() -> InitProducerIdRequest {
+    InitProducerIdRequest::default().with_transactional_id(None)
+}
+
+/// Waits until the coordinators of the group and of the transactional id have loaded, and the broker has its first
+/// block of producer ids.
 fn create_coordinators(client: &mut Client) -> Result<()> {
     let since = Stopwatch::start();
     let group = DescribeGroupsRequest::default().with_groups(vec![s(GROUP).into()]);
@@ -223,12 +229,13 @@ fn create_coordinators(client: &mut Client) -> Result<()> {
         }
         let group = client.call(5, &group)?.groups.first().map(|it| it.error_code);
         let transaction = client.call(0, &transaction)?.transaction_states.first().map(|it| it.error_code);
+        let producer = client.call(5, &idempotent_producer())?.error_code;
         // Once loaded, DescribeGroups v5 returns no error for an unknown group, and DescribeTransactions returns
         // TRANSACTIONAL_ID_NOT_FOUND.
-        if (group, transaction) == (Some(0), Some(105)) {
+        if (group, transaction, producer) == (Some(0), Some(105), 0) {
             return Ok(());
         }
-        ensure!(since.left_of(TIMEOUT).is_some(), "no coordinators: errors {group:?} and {transaction:?}");
+        ensure!(since.left_of(TIMEOUT).is_some(), "no coordinators: errors {group:?}, {transaction:?}, {producer}");
         pause::short();
     }
 }
@@ -256,7 +263,7 @@ fn attempts(client: &mut Client, names: Names<'_>) -> Result<()> {
     let cluster = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
     client.send("operations", 2, &cluster.with_endpoint_type(1))?;
     client.send("all", 5, &ListGroupsRequest::default())?;
-    client.send_sorted("idempotent", 5, &InitProducerIdRequest::default(), |it| it.producer_id = 0.into())?;
+    client.send_sorted("idempotent", 5, &idempotent_producer(), |it| it.producer_id = 0.into())?;
     for key in generated::APIS.iter().chain(MORE_APIS).filter(|key| !FREE_APIS.contains(key)) {
         let schema = Schemas::kafka()?.of(*key, "request")?;
         let newest = if *key == 22 { 5 } else { schema.versions.max };

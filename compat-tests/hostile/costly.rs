@@ -71,8 +71,8 @@ struct Limits {
 /// passed.
 ///
 /// `--quick` leaves out most of the kinds that are generated from schemas, `--nodes 1|3` selects one cluster size,
-/// `--kind PREFIX` selects kinds by the start of their names, `--max-ms N` is the longest wait of an honest client
-/// (100), `--mib N` the limit for resident memory (512), `--seconds N` the time limit for a kind (2),
+/// `--kind PREFIX` selects among all kinds by the start of their names, `--max-ms N` is the longest wait of an honest
+/// client (100), `--mib N` the limit for resident memory (512), `--seconds N` the time limit for a kind (2),
 /// `--against kafka`.
 ///
 /// # Errors
@@ -109,9 +109,15 @@ fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, repor
     groups::prepare(&nodes)?;
     let (id, first) = nodes.running().next().context("no node runs")?;
     let advertised = api_versions(first.address().parse()?)?;
-    let wanted = |name: &str| name.starts_with(options.value("kind").unwrap_or_default());
+    let prefix = options.value("kind").unwrap_or_default();
+    let wanted = |name: &str| name.starts_with(prefix);
+    let is_quick = options.has("quick") && prefix.is_empty();
     let mut kinds = kinds::all(&advertised, id)?;
-    kinds.retain(|kind| wanted(&kind.name) && (kind.by_hand || !options.has("quick")));
+    kinds.retain(|kind| kind.by_hand || !is_quick);
+    if count == 1 || !is_quick {
+        kinds.extend(kinds::with_long_strings(&advertised, is_quick)?);
+    }
+    kinds.retain(|kind| wanted(&kind.name));
     let creation = kinds::creation(&advertised)?;
     let of = if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
     let test = Mutex::new(CostlyTest { nodes, limits });
@@ -125,6 +131,7 @@ fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, repor
     for kind in &kinds {
         checks.push(Check::new(format!("{of}: {}", kind.name), || lock().run_kind(kind)));
     }
+    ensure!(!checks.is_empty() || wanted(CREATION), "there is no kind whose name starts with `{prefix}`");
     checks.push(Check::new(format!("{of}: afterwards everything is there and works"), || lock().afterwards()));
     // The last check, because its topics would slow down the others if they were created.
     if wanted(CREATION) {

@@ -1,5 +1,5 @@
-//! Valid request frames, used as seeds for malformed frames and for fuzzing. They cover producing, fetching, and the
-//! administration of topics and the cluster, but not groups, transactions or security.
+//! Valid request frames, used as seeds for malformed frames and for fuzzing. Those for producing, fetching, and the
+//! administration of topics and the cluster are written by hand; the others are generated from Kafka's schemas.
 
 use std::path::Path;
 
@@ -11,14 +11,28 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use uuid::Uuid;
 
 use super::TOPIC;
+use crate::differential::{Names, one_of_each_named};
 use crate::raw::admin::name;
 use crate::raw::batch::batch;
 use crate::raw::connection::frame;
+use crate::schema::Schemas;
 
-/// Returns all seed frames with their names (`Api-vN`).
+/// Keys of the APIs whose seeds are generated.
+const GENERATED: &[&[i16]] = &[
+    // Groups and their offsets.
+    &[8, 9, 10, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69],
+    // Transactions.
+    &[22, 24, 25, 26, 27, 28, 65, 66],
+    // SASL, ACLs, delegation tokens and SCRAM credentials.
+    &[17, 29, 30, 31, 36, 38, 39, 40, 41, 50, 51],
+    // Moves between log directories, and quotas.
+    &[34, 48, 49],
+];
+
+/// Returns all seed frames with their names (`Api-vN` or `Api-vN-generated`).
 ///
 /// # Errors
-/// The codec cannot encode a request.
+/// The codec cannot encode a request, or Kafka's schemas cannot be fetched.
 pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
     let mut found = Vec::new();
     let text = |text: &str| StrBytes::from_string(text.to_owned());
@@ -74,7 +88,9 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
             delete_records_request::DeleteRecordsTopic::default().with_name(name(TOPIC)).with_partitions(vec![part]);
         DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(1000)
     });
-    all(&mut found, 0..=5, |_| InitProducerIdRequest::default().with_transaction_timeout_ms(1000));
+    all(&mut found, 0..=5, |_| {
+        InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(1000)
+    });
     all(&mut found, 2..=4, |_| {
         let part = offset_for_leader_epoch_request::OffsetForLeaderPartition::default().with_leader_epoch(0);
         let topic = offset_for_leader_epoch_request::OffsetForLeaderTopic::default();
@@ -111,7 +127,8 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = topic.with_partitions(vec![partition.with_replicas(Some(vec![BrokerId(77)]))]);
         AlterPartitionReassignmentsRequest::default().with_topics(vec![topic])
     });
-    all(&mut found, 0..=0, |_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(77)));
+    // All four bytes differ from the id of the running broker, so that malformed copies do not unregister it.
+    all(&mut found, 0..=0, |_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(0x4d4d_4d4d)));
     all(&mut found, 0..=2, |_| {
         let part = describe_quorum_request::PartitionData::default();
         let topic = describe_quorum_request::TopicData::default().with_topic_name(name("__cluster_metadata"));
@@ -136,6 +153,17 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = describe_topic_partitions_request::TopicRequest::default().with_name(name(TOPIC));
         DescribeTopicPartitionsRequest::default().with_topics(vec![topic])
     });
+    // All other strings stay empty. A few changed bytes cannot turn them into a quota key, a user or a principal, so
+    // malformed copies cannot throttle or lock out honest clients.
+    let names = Names { topic: (TOPIC, id), group: "hostile-group", transactional_id: "hostile-producer" };
+    for key in GENERATED.concat() {
+        let schema = Schemas::kafka()?.of(key, "request")?;
+        let api = schema.name.trim_end_matches("Request");
+        for version in schema.versions.min..=schema.versions.max {
+            let request = one_of_each_named(schema, version, names);
+            found.push((format!("{api}-v{version:02}-generated"), schema.frame(&request, version, "judge")?));
+        }
+    }
     Ok(found)
 }
 

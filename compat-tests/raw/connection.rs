@@ -109,8 +109,16 @@ impl Connection {
         if let Some(at) = frame.get_mut(CORRELATION_AT..CORRELATION_AT + 4) {
             at.copy_from_slice(&id.to_be_bytes());
         }
-        self.stream.write_all(frame).context("sending")?;
+        self.send_unchanged(frame)?;
         Ok(id)
+    }
+
+    /// Sends a frame with the correlation id that it already has.
+    ///
+    /// # Errors
+    /// The connection is closed.
+    pub fn send_unchanged(&mut self, frame: &[u8]) -> Result<()> {
+        self.stream.write_all(frame).context("sending")
     }
 
     /// Receives the next response, without its length.

@@ -27,6 +27,23 @@ impl Schema {
         Ok(out)
     }
 
+    /// Encodes a request with its length and header. The correlation id is 0.
+    ///
+    /// # Errors
+    /// The value does not match the schema, or the client id is too long.
+    pub fn frame(&self, value: &Value, version: i16, client_id: &str) -> Result<Vec<u8>> {
+        let key = self.key.context("a message without an API key")?;
+        let mut out = [&[0_u8; 4][..], &key.to_be_bytes(), &version.to_be_bytes(), &[0; 4]].concat();
+        out.extend(i16::try_from(client_id.len())?.to_be_bytes());
+        out.extend(client_id.as_bytes());
+        // A flexible header ends with its number of tagged fields.
+        out.extend(self.flexible.has(version).then_some(0_u8));
+        put_fields(&mut out, &self.fields, value, self.at(version))?;
+        let length = i32::try_from(out.len() - 4)?;
+        out.splice(..4, length.to_be_bytes());
+        Ok(out)
+    }
+
     /// Decodes the body of a message.
     ///
     /// # Errors

@@ -33,14 +33,14 @@ fn one(kind: &FieldType, version: i16, rng: &mut Rng, depth: usize) -> Value {
     match kind {
         FieldType::Bool => Value::Bool(rng.below(2) == 0),
         FieldType::Int(len, signed) => {
+            let unused = 64 - 8 * *len as u32;
             let raw = match rng.below(6) {
                 0 => 0,
                 1 => -1,
-                2 => i64::MIN,
-                3 => i64::MAX,
+                2 => i64::MIN >> unused,
+                3 => i64::MAX >> unused,
                 _ => rng.next_u64() as i64,
             };
-            let unused = 64 - 8 * *len as u32;
             Value::Int(if *signed { raw << unused >> unused } else { ((raw as u64) << unused >> unused) as i64 })
         }
         FieldType::Float => Value::Float(rng.below(1000) as f64 / 8.0),
@@ -69,4 +69,18 @@ fn length(rng: &mut Rng) -> usize {
 
 fn letter(rng: &mut Rng) -> char {
     ['a', 'b', 'Z', '0', '.', '_', '-', ' ', '"', 'ö', '🦦'].get(rng.index(11)).copied().unwrap_or('a')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn integers_reach_the_limits_of_their_type() {
+        let mut rng = Rng::new(1);
+        for (len, max) in [(2, i64::from(i16::MAX)), (4, i64::from(i32::MAX)), (8, i64::MAX)] {
+            let values: Vec<Value> = (0..200).map(|_| one(&FieldType::Int(len, true), 0, &mut rng, 0)).collect();
+            assert!(values.contains(&Value::Int(max)) && values.contains(&Value::Int(-max - 1)), "{len} bytes");
+        }
+    }
 }

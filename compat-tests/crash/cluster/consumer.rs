@@ -26,16 +26,13 @@ const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];
 pub fn run(run: &TestRun, partition: i32, timeline: &Timeline) -> Vec<u32> {
     let mut metadata_client = MetadataClient::new(run, usize::try_from(partition).unwrap_or_default() + 1);
     let mut consumed = Vec::new();
-    let mut is_done = false;
-    while !is_done {
-        match with_leader(run, partition, timeline, &mut metadata_client, &mut consumed) {
-            Ok(()) => is_done = true,
-            Err(Failure::LeaderChanged) => pause::short(),
-            Err(Failure::Fault(why)) => {
-                run.fault(format!("a consumer of {TOPIC}-{partition}: {why:#}"));
-                is_done = true;
-            }
-        }
+    let attempt = || match with_leader(run, partition, timeline, &mut metadata_client, &mut consumed) {
+        Ok(()) => Ok(true),
+        Err(Failure::LeaderChanged) => Ok(false),
+        Err(Failure::Fault(why)) => Err(why),
+    };
+    if let Err(why) = run.retry_until_consumed(attempt) {
+        run.fault(format!("a consumer of {TOPIC}-{partition}: {why:#}"));
     }
     consumed
 }

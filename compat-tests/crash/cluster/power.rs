@@ -10,9 +10,8 @@ use super::choice::Act;
 use super::figures::ms;
 use super::nodes::Nodes;
 use super::{Cluster, Plan, TOPIC, run_rounds, state, truncated};
+use crate::crash::power::chance;
 use crate::crash::power::disk::{Disk, FileSystem};
-use crate::crash::power::{chance, file_systems};
-use crate::crash::say;
 use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
@@ -22,15 +21,11 @@ use crate::rng::Rng;
 const SYNCED: (&str, &str) = ("log.flush.interval.messages", "1");
 const KEY: &str = "retention.ms";
 
-/// Runs rounds of each kind, or of the selected one. Does nothing if this machine does not allow mounting disks.
+/// Runs rounds of each kind, or of the selected one.
 ///
 /// # Errors
 /// A record or offset is lost, duplicated or moved, or a partition does not become available again.
 pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
-    if let Err(why) = file_systems(dir, rng) {
-        say(&format!("NOT RUN: power cuts, because they cannot be simulated here: {why:#}"));
-        return Ok(());
-    }
     let is_known = plan.act.is_none_or(|act| matches!(act, Act::Power | Act::Blackout));
     ensure!(is_known, "the act {} cuts no power", plan.act.map(Act::text).unwrap_or_default());
     let few = plan.rounds.div_ceil(5);

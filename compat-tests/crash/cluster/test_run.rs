@@ -4,9 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 
+use super::TIMEOUT;
 use crate::kit::Stopwatch;
+use crate::pause;
 
 /// One test run.
 #[derive(Debug)]
@@ -52,6 +54,22 @@ impl TestRun {
 
     pub fn is_over(&self) -> bool {
         self.over.load(Ordering::Acquire)
+    }
+
+    /// Repeats a consumer's attempt to read to the end of its partition until it returns true.
+    ///
+    /// # Errors
+    /// An attempt fails, or the retries go on for [`TIMEOUT`] although the test is over.
+    pub fn retry_until_consumed(&self, mut attempt: impl FnMut() -> Result<bool>) -> Result<()> {
+        let mut since_over = None;
+        while !attempt()? {
+            if self.is_over() {
+                let since = since_over.get_or_insert_with(Stopwatch::start);
+                ensure!(since.left_of(TIMEOUT).is_some(), "no leader has served the rest of the log in {TIMEOUT:?}");
+            }
+            pause::short();
+        }
+        Ok(())
     }
 
     /// Adds a fault, which fails the test.

@@ -73,7 +73,9 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
             .and_then(|()| wait_for_commits(run, &commits).context("after the last round"));
         run.no_more_records();
         for thread in running {
-            ensure!(thread.join().is_ok(), "a producer panicked");
+            if thread.join().is_err() {
+                run.fault("a producer panicked".to_owned());
+            }
         }
         let ended = injected.and_then(|()| run.no_fault()).and_then(|()| wait_for_ends(run, &mut history));
         run.end();

@@ -12,6 +12,33 @@ pub const GROUP: &str = "costly";
 /// Highest number of array elements in a request, minus a few for the enclosing arrays.
 const ENTRIES: usize = 250_000 - 10;
 const UNKNOWN: &str = "no-such-####";
+/// Highest length of a string in a request.
+const MAX_STRING: usize = 32_767;
+
+/// Strings outside the long array that have the highest permitted length. A handler that copies one of them for each
+/// element needs gigabytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LongStrings {
+    /// Group ids and transactional ids. The topic exists, so that the elements are processed.
+    Ids,
+    /// Topic names. No such topic can exist.
+    TopicNames,
+}
+
+impl LongStrings {
+    fn includes(self, field: &Field) -> bool {
+        let is_named = match self {
+            Self::Ids => field.entity == "groupId" || field.entity == "transactionalId",
+            Self::TopicNames => field.entity == "topicName" || field.name == "ResourceName",
+        };
+        is_named && matches!(field.kind, FieldType::Text)
+    }
+}
+
+/// Pads a string to the highest permitted length.
+pub fn padded(text: &str) -> String {
+    text.to_owned() + &"x".repeat(MAX_STRING.saturating_sub(text.len()))
+}
 
 /// Content of a generated request.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +51,7 @@ pub struct Fill<'a> {
     pub distinct: bool,
     /// Fields with special values, by path; `Topics[]` sets each element.
     pub sets: &'a [(&'a str, Value)],
+    pub long_strings: Option<LongStrings>,
     pub topic_id: Uuid,
 }
 
@@ -32,6 +60,11 @@ pub fn arrays(schema: &Schema, version: i16) -> Vec<String> {
     let mut found = Vec::new();
     walk(&schema.fields, version, "", &mut found);
     found
+}
+
+/// Returns true if a path leads into the elements of an array.
+pub fn is_inside(path: &str, array: &str) -> bool {
+    path.strip_prefix(array).is_some_and(|rest| rest.starts_with('.'))
 }
 
 fn walk(fields: &[Field], version: i16, path: &str, found: &mut Vec<String>) {
@@ -55,7 +88,15 @@ impl Fill<'_> {
     fn group(self, fields: &[Field], path: &str) -> Value {
         let here = || fields.iter().filter(|field| field.versions.has(self.version));
         let is_named = here().any(|field| field.entity == "topicName");
-        let value = |field: &Field| self.value(field, &format!("{path}{}", field.name), is_named);
+        let is_repeated = is_inside(path, self.many.0);
+        let value = |field: &Field| {
+            let is_long = !is_repeated && self.long_strings.is_some_and(|it| it.includes(field));
+            match self.value(field, &format!("{path}{}", field.name), is_named) {
+                Value::Text(text) if is_long => Value::Text(padded(&text)),
+                Value::Null if is_long => Value::Text(padded("")),
+                value => value,
+            }
+        };
         Value::Struct(here().map(|field| (field.name.clone(), value(field))).collect())
     }
 
@@ -97,7 +138,7 @@ impl Fill<'_> {
 
     fn array(self, field: &Field, inner: &FieldType, path: &str) -> Value {
         let (long, length) = self.many;
-        let is_around = long.strip_prefix(path).is_some_and(|rest| rest.starts_with('.'));
+        let is_around = is_inside(long, path);
         if path != long && !is_around {
             return match field.nullable.has(self.version) {
                 true => Value::Null,

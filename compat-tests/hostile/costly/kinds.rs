@@ -1,15 +1,18 @@
-//! Kinds of expensive requests: some written by hand, and one for each API that the broker advertises.
+//! Kinds of expensive requests: some written by hand, and others generated for each API that the broker advertises.
 
 use anyhow::{Context, Result};
 use uuid::Uuid;
 
-use super::fill::{self, Fill};
-use crate::schema::{Copies, Schemas, Value};
+use super::fill::{self, Fill, LongStrings};
+use crate::schema::{Copies, Schema, Schemas, Value};
 
 /// A consumer group (KIP-848) with one member.
 pub const CONSUMERS: &str = "costly-consumers";
 /// Number of requests in a burst, for APIs whose requests have no array.
 const BURST: usize = 2000;
+/// APIs that a quick run sends with long strings: Fetch, and those with a group id or a transactional id outside an
+/// array.
+const QUICK_APIS: [i16; 11] = [0, 1, 8, 9, 11, 13, 14, 24, 28, 47, 68];
 
 /// Frames that are sent at once, and their number of responses.
 #[derive(Debug)]
@@ -26,6 +29,8 @@ pub struct Kind {
     key: i16,
     version: i16,
     forms: Vec<Form>,
+    /// If set, the client id has the highest permitted length too.
+    long_strings: Option<LongStrings>,
 }
 
 /// A way to fill in a request.
@@ -50,7 +55,7 @@ pub fn all(advertised: &[(i16, i16, i16)], node_id: i32) -> Result<Vec<Kind>> {
     for (name, key, version, path, length, distinct, sets) in by_hand(node_id) {
         let version = version.map_or_else(|| newest(key), Ok)?;
         let form = Form { path: path.to_owned(), length, distinct, sets: [sets, usual(key)].concat() };
-        kinds.push(Kind { name: name.to_owned(), by_hand: true, key, version, forms: vec![form] });
+        kinds.push(Kind { name: name.to_owned(), by_hand: true, key, version, forms: vec![form], long_strings: None });
     }
     for (key, _, version) in advertised {
         let schema = Schemas::kafka()?.of(*key, "request")?;
@@ -61,9 +66,49 @@ pub fn all(advertised: &[(i16, i16, i16)], node_id: i32) -> Result<Vec<Kind>> {
             forms.push(form("", true));
         }
         let name = schema.name.trim_end_matches("Request").to_owned();
-        kinds.push(Kind { name, by_hand: false, key: *key, version: *version, forms });
+        kinds.push(Kind { name, by_hand: false, key: *key, version: *version, forms, long_strings: None });
     }
     Ok(kinds)
+}
+
+/// Returns kinds that combine the longest strings with the longest arrays, for each API whose requests have an array.
+/// A quick run has only the innermost arrays of [`QUICK_APIS`].
+///
+/// # Errors
+/// Kafka's schemas are missing.
+pub fn with_long_strings(advertised: &[(i16, i16, i16)], is_quick: bool) -> Result<Vec<Kind>> {
+    let mut kinds = Vec::new();
+    for &(key, oldest, newest) in advertised.iter().filter(|(key, ..)| !is_quick || QUICK_APIS.contains(key)) {
+        let schema = Schemas::kafka()?.of(key, "request")?;
+        for (what, strings) in [("ids", LongStrings::Ids), ("topic names", LongStrings::TopicNames)] {
+            // The newest versions of some APIs have topic ids instead of names.
+            let mut versions = (oldest..=newest).rev().map(|it| (it, long_forms(schema, key, it, strings, is_quick)));
+            let Some((version, forms)) = versions.find(|(_, forms)| !forms.is_empty()) else { continue };
+            let name = format!("long {what} in {}", schema.name.trim_end_matches("Request"));
+            kinds.push(Kind { name, by_hand: false, key, version, forms, long_strings: Some(strings) });
+        }
+    }
+    Ok(kinds)
+}
+
+/// Returns forms for the arrays that have long strings outside them. Inner arrays come first, since the time limit may
+/// cut off the last forms.
+fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_quick: bool) -> Vec<Form> {
+    let paths = fill::arrays(schema, version);
+    let mut forms = Vec::new();
+    for path in paths.iter().rev() {
+        let many = (path.as_str(), 1);
+        let short = Fill { version, many, distinct: false, sets: &[], long_strings: None, topic_id: Uuid::nil() };
+        let long = Fill { long_strings: Some(strings), ..short };
+        // Every request has at least a client id.
+        let has_strings = strings == LongStrings::Ids || long.request(schema) != short.request(schema);
+        let is_innermost = !paths.iter().any(|other| fill::is_inside(other, path));
+        if has_strings && (is_innermost || !is_quick) {
+            let form = |distinct| Form { path: path.clone(), length: 0, distinct, sets: usual(key) };
+            forms.extend([form(false), form(true)]);
+        }
+    }
+    forms
 }
 
 /// Returns a Metadata request with auto topic creation.
@@ -74,7 +119,7 @@ pub fn creation(advertised: &[(i16, i16, i16)]) -> Result<Kind> {
     let (_, _, version) = advertised.iter().find(|(key, ..)| *key == 3).context("Metadata is not advertised")?;
     let sets = vec![("AllowAutoTopicCreation", Value::Bool(true))];
     let form = Form { path: "Topics".to_owned(), length: 20_000, distinct: true, sets };
-    Ok(Kind { name: String::new(), by_hand: true, key: 3, version: *version, forms: vec![form] })
+    Ok(Kind { name: String::new(), by_hand: true, key: 3, version: *version, forms: vec![form], long_strings: None })
 }
 
 type ByHand = (&'static str, i16, Option<i16>, &'static str, usize, bool, Vec<(&'static str, Value)>);
@@ -142,14 +187,11 @@ impl Kind {
 
     fn burst(&self, form: &Form, topic_id: Uuid) -> Result<Burst> {
         let schema = Schemas::kafka()?.of(self.key, "request")?;
-        let (version, distinct) = (self.version, form.distinct);
-        let fill = Fill { version, many: (&form.path, form.length), distinct, sets: &form.sets, topic_id };
-        let mut bytes =
-            [&[0; 4][..], &self.key.to_be_bytes(), &version.to_be_bytes(), &[0; 4], b"\0\x05judge"].concat();
-        bytes.extend(schema.flexible.has(version).then_some(0));
-        bytes.extend(schema.write(&fill.request(schema), version)?);
-        let length = i32::try_from(bytes.len() - 4)?;
-        bytes.splice(..4, length.to_be_bytes());
+        let (version, distinct, long_strings) = (self.version, form.distinct, self.long_strings);
+        let fill =
+            Fill { version, many: (&form.path, form.length), distinct, sets: &form.sets, long_strings, topic_id };
+        let client_id = if long_strings.is_some() { fill::padded("judge") } else { "judge".to_owned() };
+        let bytes = schema.frame(&fill.request(schema), version, &client_id)?;
         if !form.path.is_empty() {
             return Ok(Burst { bytes, responses: 1 });
         }

@@ -13,7 +13,6 @@ use super::TOPIC;
 use super::history::{View, Written};
 use crate::crash::cluster::metadata_client::MetadataClient;
 use crate::crash::cluster::test_run::TestRun;
-use crate::pause;
 use crate::raw::record::{self, StoredBatch};
 use crate::raw::{Connection, admin, frames, split_batches};
 
@@ -30,17 +29,11 @@ const TRANSACTIONAL: i16 = 0x10;
 pub fn run(run: &TestRun, mut view: View) -> View {
     let mut metadata_client = MetadataClient::new(run, usize::try_from(view.partition).unwrap_or_default());
     let mut next = 0;
-    loop {
-        match with_leader(run, &mut view, &mut next, &mut metadata_client) {
-            Ok(true) => return view,
-            Ok(false) => {}
-            Err(why) => {
-                run.fault(format!("{} of partition {}: {why:#}", view.consumer, view.partition));
-                return view;
-            }
-        }
-        pause::short();
+    let result = run.retry_until_consumed(|| with_leader(run, &mut view, &mut next, &mut metadata_client));
+    if let Err(why) = result {
+        run.fault(format!("{} of partition {}: {why:#}", view.consumer, view.partition));
     }
+    view
 }
 
 /// Consumes from the current leader. Returns true when done, false if the leader must be looked up again.
