@@ -81,7 +81,7 @@ async fn supervise(node: Arc<Node>, stop: StopSignal) {
     }
 }
 
-/// Compacts logs one at a time, highest dirty ratio first, and backs off when no log needs compaction.
+/// Compacts logs one at a time, highest dirty ratio first. Backs off after a failure, or when no compaction is due.
 async fn work(node: Arc<Node>, settings: Settings, throttler: Arc<Mutex<Throttler>>, stop: StopSignal) {
     while !stop.is_set() {
         let cleaned = clean_one(&node, settings.each, &throttler, &stop).await;
@@ -96,7 +96,7 @@ async fn work(node: Arc<Node>, settings: Settings, throttler: Arc<Mutex<Throttle
     }
 }
 
-/// Compacts the filthiest log. Returns false if no log needs compaction.
+/// Compacts the filthiest log. Returns false if no log needs compaction, or if the compaction failed.
 async fn clean_one(
     node: &Node,
     settings: CleanerConfig,
@@ -123,9 +123,10 @@ async fn clean_one(
             stop.sleep(Duration::from_millis(wait)).await;
         }
     }
+    let has_failed = job.has_failed();
     // Dropping the job deletes its unfinished files, which may block.
     host::task::blocking(move || drop(job)).await?;
-    Ok(true)
+    Ok(!has_failed)
 }
 
 /// Limits the I/O of all cleaner tasks together.

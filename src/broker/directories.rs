@@ -81,6 +81,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
         let all = LogManagerConfig {
             recovery_threads_per_dir: NonZeroUsize::new(logs.recovery_threads_per_data_dir.max(1) as usize)
                 .unwrap_or(NonZeroUsize::MIN),
+            initial_task_delay_ms: logs.initial_task_delay_ms,
             retention_check_ms: logs.retention_check_interval_ms,
             file_delete_delay_ms: logs.segment_delete_delay_ms,
             flush_check_ms: logs.flush_scheduler_interval_ms,

@@ -224,8 +224,13 @@ impl FetchSessions {
         if session.uses_topic_ids != uses_topic_ids {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
+        // Changed partitions need no room. Telling them from new ones costs time, so do it only near the limit.
+        let has_room = has_room || {
+            let added = request.partitions.iter().filter(|(key, _)| !session.contains(key)).count();
+            self.cache.lock().has_room_for(added)
+        };
         if !has_room {
-            // The cache has no room for more partitions: drop the session. The client falls back to full fetches.
+            // Drop the session. The client falls back to a full fetch, which may evict other sessions.
             self.remove(session_id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }

@@ -47,6 +47,8 @@ pub struct LogManagerConfig {
     pub node_id: NodeId,
     /// `num.recovery.threads.per.data.dir`.
     pub recovery_threads_per_dir: NonZeroUsize,
+    /// `log.initial.task.delay.ms`: the delay between startup and the first run of the periodic tasks.
+    pub initial_task_delay_ms: i64,
     /// `log.retention.check.interval.ms`.
     pub retention_check_ms: i64,
     /// `log.flush.scheduler.interval.ms`: how often `flush.ms` is checked.
@@ -70,6 +72,7 @@ impl LogManagerConfig {
             log_dirs,
             node_id,
             recovery_threads_per_dir: NonZeroUsize::MIN.saturating_add(1),
+            initial_task_delay_ms: 30_000,
             retention_check_ms: 300_000,
             flush_check_ms: i64::MAX,
             recovery_point_ms: 60_000,
@@ -107,7 +110,7 @@ struct Directory {
     /// The directory's file lock; `None` after shutdown, or if the directory was never online.
     lock: Mutex<Option<DirLock>>,
     clean: Option<CleanShutdown>,
-    /// All logs of the directory are loaded. Otherwise the shutdown writes no clean shutdown marker.
+    /// All logs of the directory are loaded. Otherwise the shutdown writes neither checkpoints nor its marker.
     loaded: AtomicBool,
     /// Logs were created or deleted since the directory was last synced.
     changed: AtomicBool,

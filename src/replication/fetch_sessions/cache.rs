@@ -109,29 +109,23 @@ impl Cache {
         self.partitions.saturating_add(partitions) <= self.max_partitions
     }
 
-    /// Returns true if a new session of `size` partitions fits, possibly by evicting another session.
+    /// Returns true if a new session of `size` partitions fits, possibly by evicting other sessions.
     pub(super) fn admits(&self, privileged: bool, size: usize, now: Timestamp) -> bool {
-        let has_slot = self.entries.len() < self.max_sessions || self.evictable(privileged, size, now).is_some();
-        self.has_room_for(size) && has_slot
+        self.sessions_to_evict(privileged, size, now).is_some()
     }
 
-    /// Adds a session, and returns its id and the session that was evicted for it. Returns [`INVALID_SESSION_ID`] if no
-    /// slot can be freed, or the partition limit would be exceeded.
+    /// Adds a session, and returns its id and the sessions that were evicted for it. Returns [`INVALID_SESSION_ID`] if
+    /// no room can be made.
     pub(super) fn insert(
         &mut self,
         (privileged, session): (bool, FetchSession),
         now: Timestamp,
         random: impl FnMut() -> i32,
-    ) -> (i32, Option<Entry>) {
+    ) -> (i32, Vec<Entry>) {
         let size = session.len();
-        if !self.admits(privileged, size, now) {
-            return (INVALID_SESSION_ID, None);
-        }
-        let mut evicted = None;
-        if self.entries.len() >= self.max_sessions {
-            evicted = self.evictable(privileged, size, now).and_then(|id| self.remove(id));
-            self.evictions += 1;
-        }
+        let Some(ids) = self.sessions_to_evict(privileged, size, now) else { return (INVALID_SESSION_ID, Vec::new()) };
+        self.evictions += ids.len() as u64;
+        let evicted: Vec<Entry> = ids.into_iter().filter_map(|id| self.remove(id)).collect();
         let id = self.new_id(random);
         let session = Arc::new(Mutex::new(session));
         self.entries.insert(id, Entry { session, privileged, created: now, last_used: now, size: 0 });
@@ -139,13 +133,23 @@ impl Cache {
         (id, evicted)
     }
 
-    /// Returns the least recently used session if it is stale, else the least valuable one if the new session is more
-    /// valuable.
-    fn evictable(&self, privileged: bool, size: usize, now: Timestamp) -> Option<i32> {
-        let stale = self.by_last_use.first().filter(|(used, _)| now.ms_since(*used) > EVICTION_MS);
-        let evictable = if privileged { &self.evictable_by_privileged } else { &self.evictable_by_all };
-        let least = evictable.first().filter(|least| (privileged, size, 0) >= **least);
-        stale.map(|(_, id)| *id).or(least.map(|(_, _, id)| *id))
+    /// Returns the sessions to evict so that a new one has a slot and room for its partitions; `None` if that is not
+    /// possible. Stale sessions go first, then those that are less valuable than the new one.
+    fn sessions_to_evict(&self, privileged: bool, size: usize, now: Timestamp) -> Option<BTreeSet<i32>> {
+        let stale = self.by_last_use.iter().take_while(|(used, _)| now.ms_since(*used) > EVICTION_MS);
+        // A consumer evicts at most one session that is in use, so that a huge fetch cannot displace all others.
+        let (evictable, most) =
+            if privileged { (&self.evictable_by_privileged, usize::MAX) } else { (&self.evictable_by_all, 1) };
+        let less_valuable = evictable.iter().take_while(|value| (privileged, size, 0) >= **value).take(most);
+        let mut candidates = stale.map(|(_, id)| *id).chain(less_valuable.map(|(_, _, id)| *id));
+        let (mut ids, mut partitions) = (BTreeSet::new(), self.partitions.saturating_add(size));
+        while self.entries.len() - ids.len() >= self.max_sessions || partitions > self.max_partitions {
+            let id = candidates.next()?;
+            if ids.insert(id) {
+                partitions -= self.size_of(id);
+            }
+        }
+        Some(ids)
     }
 
     /// Returns an unused id: a positive random number, so that clients cannot guess it.

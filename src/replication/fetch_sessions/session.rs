@@ -70,6 +70,10 @@ impl FetchSession {
         self.by_position.is_empty()
     }
 
+    pub(super) fn contains(&self, key: &PartitionKey) -> bool {
+        self.position_of.contains_key(key)
+    }
+
     /// Adds and changes partitions, then removes the forgotten ones.
     pub(super) fn update(&mut self, partitions: &[(PartitionKey, SessionPartition)], forgotten: &[PartitionKey]) {
         for (key, fetch) in partitions {

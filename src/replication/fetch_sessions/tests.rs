@@ -178,6 +178,25 @@ fn the_total_number_of_partitions_is_limited() {
     assert_eq!((sessions.len(), sessions.partitions()), (0, 0));
 }
 
+#[test]
+fn sessions_are_evicted_to_make_room_for_partitions() {
+    let later = cache::EVICTION_MS + 1;
+    let sessions = FetchSessions::with_room(9, 6);
+    assert_eq!([1, 2, 3].map(|id| open(&sessions, false, 2, 0, id)), [1, 2, 3]);
+    assert_eq!((open(&sessions, true, 7, later, 4), sessions.len()), (0, 3), "no eviction if it would not help");
+    assert_eq!((open(&sessions, false, 4, later, 5), sessions.len()), (5, 2), "two stale sessions are enough");
+    assert_eq!(open(&sessions, true, 6, later, 6), 6, "a follower also evicts active consumers");
+    assert_eq!((sessions.len(), sessions.partitions(), sessions.evictions()), (1, 6, 4));
+}
+
+#[test]
+fn changed_partitions_need_no_room() {
+    let sessions = FetchSessions::with_room(9, 2);
+    assert_eq!(open(&sessions, false, 2, 0, 1), 1);
+    let context = sessions.begin(request(1, 1, &[(0, 5), (1, 6)], &[]), NOW).unwrap();
+    assert_eq!(to_read(&context), [(0, 5), (1, 6)]);
+}
+
 mod properties {
     use proptest::collection::vec;
     use proptest::prelude::*;

@@ -47,11 +47,11 @@ impl DirCheckpoints {
         Ok(offsets)
     }
 
-    /// Replaces the checkpoint `name`; see [`super::write`]. `offsets` runs under the lock, so no other write comes in
-    /// between.
-    pub fn write(&self, name: &'static str, offsets: impl FnOnce() -> Offsets) -> Result<(), CheckpointError> {
+    /// Replaces the checkpoint `name`; see [`super::write`]. `offsets` gets the offsets on disk and returns the new
+    /// ones. It runs under the lock, so no other write comes in between.
+    pub fn write(&self, name: &'static str, offsets: impl FnOnce(&Offsets) -> Offsets) -> Result<(), CheckpointError> {
         let mut on_disk = self.on_disk.lock();
-        let offsets = offsets();
+        let offsets = offsets(on_disk.entry(name).or_default());
         super::write(&self.dir, name, &offsets)?;
         on_disk.insert(name, offsets);
         Ok(())

@@ -87,6 +87,11 @@ impl Log {
             placed.push(PlacedBatch { info: *info, base });
             next = base.plus(info.offsets());
         }
+        let size: u64 = placed.iter().map(|batch| batch.info.len as u64).sum();
+        let limit = self.config.load().segment_bytes;
+        if size > limit {
+            return Err(AppendError::TooLarge { size, limit });
+        }
         let headers: Vec<[u8; PATCHED]> =
             placed.iter().map(|batch| patched_header(&batch.info, batch.base, epoch)).collect();
         let mut slices = Vec::with_capacity(headers.len() * 2);
@@ -103,11 +108,12 @@ impl Log {
 
     /// Appends batches fetched from the leader of `epoch`, with their offsets and epochs unchanged. An incomplete batch
     /// at the end of `bytes` is ignored. The append stops at the first invalid batch; the next fetch starts there.
+    /// The batches may exceed `segment.bytes`, which can be lowered after the leader has accepted them (KAFKA-17375).
     ///
     /// # Errors
     /// Nothing was appended, because the first batch is corrupt ([`AppendError::Batch`]), is below the log end offset
-    /// ([`AppendError::OutOfOrder`]), or has a later epoch ([`AppendError::LaterEpoch`]). Size and disk errors are as
-    /// for [`Log::append_as_leader`].
+    /// ([`AppendError::OutOfOrder`]), or has a later epoch ([`AppendError::LaterEpoch`]). Disk errors are as for
+    /// [`Log::append_as_leader`].
     pub fn append_as_follower(
         &self,
         bytes: &[u8],
@@ -161,10 +167,6 @@ impl Log {
             return Ok(self.appended(end, end.plus(-1), append_time));
         };
         let bytes: u64 = slices.iter().map(|slice| slice.len() as u64).sum();
-        let limit = self.config.load().segment_bytes;
-        if bytes > limit {
-            return Err(AppendError::TooLarge { size: bytes, limit });
-        }
         let newest = placed.iter().map(|batch| batch.info.max_timestamp).max().unwrap_or(Timestamp::NONE);
         self.roll_if_needed(writer, bytes, first.base, last.last(), newest, now)?;
         // Write the epoch to `leader-epoch-checkpoint` before writing its first record.

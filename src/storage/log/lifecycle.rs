@@ -39,9 +39,7 @@ impl Log {
         writer.snapshots.take(&self.partition_dir, &writer.producers)?;
         if let Some(active) = self.active() {
             active.complete_indexes()?;
-            if self.config.load().preallocate {
-                active.file()?.set_len(active.size())?;
-            }
+            active.trim()?;
         }
         for name in writer.deleted_files.take_due(Timestamp(i64::MAX)) {
             files::remove_if_there(&self.partition_dir.path(&name))?;

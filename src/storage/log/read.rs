@@ -67,11 +67,20 @@ impl Log {
     /// [`StorageError::Corrupt`] if the position of `from` cannot be found.
     pub fn read(&self, from: Offset, max_bytes: usize, upto: Offset, min_one_batch: bool) -> Result<Slice, ReadError> {
         self.check_online()?;
-        self.retry_if_corrupt(|| self.plan(from, max_bytes, upto, min_one_batch))
+        let slice = self.retry_if_corrupt(|| self.plan(from, max_bytes, upto, min_one_batch))?;
+        self.check_retained(from)?;
+        Ok(slice)
+    }
+
+    /// Returns an error if `offset` is below the log start offset. Called after a read, which misses the segments that
+    /// retention deletes meanwhile.
+    fn check_retained(&self, offset: Offset) -> Result<(), ReadError> {
+        let start = self.start_offset();
+        if offset < start { Err(ReadError::OutOfRange { offset, start, end: self.end_offset() }) } else { Ok(()) }
     }
 
     /// Calls `read`, and retries once under the writer lock if it reports corruption: a read that races with a
-    /// truncation and new appends can look corrupt.
+    /// truncation, or with an append to a transaction index, can look corrupt.
     pub(super) fn retry_if_corrupt<T>(&self, read: impl Fn() -> Result<T, ReadError>) -> Result<T, ReadError> {
         match read() {
             Err(ReadError::Storage(StorageError::Corrupt(_))) => {
@@ -151,13 +160,22 @@ impl Log {
 
     /// Returns the aborted transactions for a read_committed reader of `slice` (KIP-98), sorted by the offset of their
     /// markers.
+    ///
+    /// # Errors
+    /// [`ReadError::OutOfRange`] if the start of the slice has been deleted since it was read.
     pub fn aborted_in(&self, slice: &Slice) -> Result<Vec<AbortedTxn>, ReadError> {
-        self.aborted_txns(slice.from, slice.next_offset)
+        let aborted = self.aborted_txns(slice.from, slice.next_offset)?;
+        self.check_retained(slice.from)?;
+        Ok(aborted)
     }
 
     /// Returns the aborted transactions with records from `from` up to, not including, `upto`
     /// (`UnifiedLog.collectAbortedTransactions`).
     pub fn aborted_txns(&self, from: Offset, upto: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
+        self.retry_if_corrupt(|| self.find_aborted(from, upto))
+    }
+
+    fn find_aborted(&self, from: Offset, upto: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
         let segments = self.segments_from(from);
         let mut found = Vec::new();
         for segment in segments {

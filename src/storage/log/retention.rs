@@ -70,6 +70,11 @@ impl Log {
             return Ok(());
         }
         self.start.store(offset.0, Ordering::Release);
+        self.on_log_start(writer, offset)
+    }
+
+    /// Updates the producer state and the leader epochs after the log start offset was raised to `offset`.
+    fn on_log_start(&self, writer: &mut Writer, offset: Offset) -> io::Result<()> {
         writer.producers.on_log_start(offset);
         self.publish_unstable(writer);
         if self.epochs.write().truncate_from_start(offset) {
@@ -104,13 +109,15 @@ impl Log {
         if count == segments.len() {
             self.roll_at(writer, self.end_offset(), now)?;
         }
+        // Raise the log start offset first, or a concurrent read would skip the deleted records without an error.
+        let start = self.segments.read().get(count).map_or(Offset(0), |segment| segment.base);
+        let is_raised = self.start.fetch_max(start.0, Ordering::AcqRel) < start.0;
         let mut finish = || -> io::Result<()> {
             let deleted: Vec<_> = self.segments.write().drain(..count).collect();
             for segment in &deleted {
                 self.delete_segment(writer, segment, now)?;
             }
-            let first = self.segments.read().first().map(|segment| segment.base);
-            self.move_start(writer, first.unwrap_or(Offset(0)))
+            if is_raised { self.on_log_start(writer, start) } else { Ok(()) }
         };
         finish().map_err(|error| self.fail(error))?;
         Ok(count)

@@ -65,9 +65,7 @@ impl Log {
         }
         let config = self.config.load();
         old.complete_indexes()?;
-        if config.preallocate {
-            old.file()?.set_len(old.size())?;
-        }
+        old.trim()?;
         let allocate = config.preallocate.then_some(config.segment_bytes);
         let segment = Arc::new(Segment::create(&self.partition_dir, base, now, allocate)?);
         writer.producers.set_end_offset(base);

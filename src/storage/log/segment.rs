@@ -404,8 +404,16 @@ impl Segment {
     }
 
     pub(super) fn add_aborted(&self, txn: AbortedTxn) -> io::Result<()> {
+        txn_index::append(&self.path(TXN_INDEX), txn)?;
+        // Set the flag last: readers open the file as soon as they see it.
         self.has_txns.store(true, Ordering::Release);
-        txn_index::append(&self.path(TXN_INDEX), txn)
+        Ok(())
+    }
+
+    /// Removes unused preallocated space. Goes by the file's length, since `preallocate` may have changed after the
+    /// segment was created.
+    pub(super) fn trim(&self) -> io::Result<()> {
+        if self.file_uncached()?.len()? > self.size() { self.truncate_file() } else { Ok(()) }
     }
 
     /// Truncates the `.log` file after the last complete batch.

@@ -17,6 +17,7 @@ pub struct CleaningJob {
     dir: Arc<LogDir>,
     cleaning: Cleaning,
     started: Instant,
+    has_failed: bool,
 }
 
 impl CleaningJob {
@@ -29,6 +30,12 @@ impl CleaningJob {
     pub fn log(&self) -> &Arc<Log> {
         self.cleaning.log()
     }
+
+    /// Returns true if the compaction has failed, for example on a full disk. The caller should back off, since the
+    /// same log may be chosen again.
+    pub fn has_failed(&self) -> bool {
+        self.has_failed
+    }
 }
 
 impl LogManager {
@@ -40,7 +47,7 @@ impl LogManager {
             // Another thread may have started this compaction; the log is no longer a candidate then.
             let Some(cleaning) = log.begin_cleaning(range, cleaner_config, now) else { continue };
             tracing::debug!(partition = %at, from = %range.first_dirty, upto = %range.first_uncleanable, "compacting");
-            return Some(CleaningJob { at, dir, cleaning, started: host::clock::monotonic() });
+            return Some(CleaningJob { at, dir, cleaning, started: host::clock::monotonic(), has_failed: false });
         }
     }
 
@@ -87,6 +94,7 @@ impl LogManager {
             }
             Err(error) => error,
         };
+        job.has_failed = !matches!(error, CleanError::Interrupted);
         match error {
             CleanError::Interrupted => {
                 tracing::debug!(partition = %at, "compaction aborted: the log has changed");

@@ -11,9 +11,6 @@ use crate::checkpoints;
 use crate::dirs::LogDir;
 use crate::log::StorageError;
 
-/// The delay between startup and the first run of the periodic tasks (`LogManager.INITIAL_TASK_DELAY_MS`).
-const FIRST_ROUND_MS: i64 = 30_000;
-
 /// The time at which each periodic task is next due.
 #[derive(Debug)]
 pub(super) struct Schedule {
@@ -27,7 +24,7 @@ pub(super) struct Schedule {
 
 impl Schedule {
     pub(super) fn new(config: &LogManagerConfig, now: Timestamp) -> Self {
-        let first = now.plus_ms(FIRST_ROUND_MS);
+        let first = now.plus_ms(config.initial_task_delay_ms);
         Self {
             retention: first,
             flush: first,
@@ -40,10 +37,10 @@ impl Schedule {
 }
 
 /// Returns whether a task is due, and schedules its next run.
-fn is_due(next: &mut Timestamp, every_ms: i64, now: Timestamp) -> bool {
+fn is_due(next: &mut Timestamp, every_ms: i64, initial_delay_ms: i64, now: Timestamp) -> bool {
     let due = now >= *next;
     // Also reschedule if the clock was set back, so that the task does not stall until the clock catches up.
-    if due || next.ms_since(now) > every_ms.max(FIRST_ROUND_MS) {
+    if due || next.ms_since(now) > every_ms.max(initial_delay_ms) {
         *next = now.plus_ms(every_ms);
     }
     due
@@ -54,17 +51,18 @@ impl LogManager {
     pub fn tick(&self, now: Timestamp) {
         self.take_failed_dirs_offline();
         let config = &self.config;
+        let due = |next: &mut Timestamp, every_ms: i64| is_due(next, every_ms, config.initial_task_delay_ms, now);
         let (retention, flush, producers, checkpoints) = {
             let mut schedule = self.schedule.lock();
             let names = [
-                (is_due(&mut schedule.recovery_point, config.recovery_point_ms, now), checkpoints::RECOVERY_POINT),
-                (is_due(&mut schedule.log_start, config.log_start_ms, now), checkpoints::LOG_START),
-                (is_due(&mut schedule.high_watermark, config.high_watermark_ms, now), checkpoints::HIGH_WATERMARK),
+                (due(&mut schedule.recovery_point, config.recovery_point_ms), checkpoints::RECOVERY_POINT),
+                (due(&mut schedule.log_start, config.log_start_ms), checkpoints::LOG_START),
+                (due(&mut schedule.high_watermark, config.high_watermark_ms), checkpoints::HIGH_WATERMARK),
             ];
             (
-                is_due(&mut schedule.retention, config.retention_check_ms, now),
-                is_due(&mut schedule.flush, config.flush_check_ms, now),
-                is_due(&mut schedule.producers, config.producer_expiration_check_ms, now),
+                due(&mut schedule.retention, config.retention_check_ms),
+                due(&mut schedule.flush, config.flush_check_ms),
+                due(&mut schedule.producers, config.producer_expiration_check_ms),
                 names.into_iter().filter(|(due, _)| *due).map(|(_, name)| name),
             )
         };

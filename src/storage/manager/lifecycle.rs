@@ -45,7 +45,8 @@ impl LogManager {
     }
 
     /// Closes all logs, writes all checkpoints and the clean shutdown markers, and releases the directories. `epoch` is
-    /// the broker epoch, -1 if there is none. A directory with a failure gets no marker.
+    /// the broker epoch, -1 if there is none. A directory gets no marker if it has failed, or if one of its logs needs
+    /// recovery.
     pub fn shutdown(&self, epoch: BrokerEpoch) {
         let _lock = self.creation_or_deletion.lock();
         self.take_failed_dirs_offline();
@@ -71,14 +72,25 @@ impl LogManager {
             let dir = &directory.dir;
             // The marker disables recovery. So it is only written if all logs and checkpoints are flushed.
             let done = dir.is_online()
-                && self.write_checkpoints(dir)
                 && directory.loaded.load(Ordering::Acquire)
+                && self.write_checkpoints(dir)
+                && !self.needs_recovery(directory)
                 && dir.watch(dirs::mark_clean_shutdown(dir.path(), epoch)).is_ok();
             if !done {
                 tracing::warn!(dir = %dir.path().display(), "unclean shutdown: the next start recovers all logs");
             }
             directory.lock.lock().take();
         }
+    }
+
+    /// Returns true if a log of the directory could not be flushed because it is corrupt, or has not been opened since
+    /// an unclean shutdown.
+    fn needs_recovery(&self, directory: &Directory) -> bool {
+        let is_here = |dir: &Arc<LogDir>| Arc::ptr_eq(dir, &directory.dir);
+        let has_unopened = self.unopened.lock().values().any(|unopened| is_here(&unopened.dir));
+        let mut logs = self.all_hosted().into_iter().chain(self.all_future_logs());
+        let has_corrupt = logs.any(|(_, hosted)| is_here(&hosted.dir) && hosted.log.is_corrupt());
+        has_corrupt || (has_unopened && directory.clean.is_none())
     }
 
     pub(super) fn write_checkpoints(&self, dir: &Arc<LogDir>) -> bool {
@@ -88,10 +100,14 @@ impl LogManager {
     /// Writes one checkpoint file of a directory, which goes offline if that fails.
     pub(super) fn write_checkpoint(&self, dir: &Arc<LogDir>, name: &'static str) -> Result<(), ()> {
         let Some(directory) = self.directory(dir) else { return Ok(()) };
-        let offsets = || -> Offsets {
+        let offsets = |on_disk: &Offsets| -> Offsets {
+            // Logs that could not be opened keep their entries, which apply again after a repair.
+            let mut offsets: Offsets =
+                self.unopened.lock().keys().filter_map(|at| Some((at.clone(), *on_disk.get(at)?))).collect();
             let (logs, future_logs) = (self.logs.read(), self.future_logs.read());
             let here = logs.iter().chain(&*future_logs).filter(|(_, hosted)| Arc::ptr_eq(&hosted.dir, dir));
-            here.filter_map(|(at, hosted)| Some((at.clone(), point(&hosted.log, name)?))).collect()
+            offsets.extend(here.filter_map(|(at, hosted)| Some((at.clone(), point(&hosted.log, name)?))));
+            offsets
         };
         dir.watch(directory.checkpoints.write(name, offsets)).map_err(|_| self.take_logs_offline(dir))
     }

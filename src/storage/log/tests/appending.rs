@@ -142,3 +142,29 @@ fn a_closed_log_rejects_appends() {
     assert_eq!(error.code(), ErrorCode::KafkaStorageError);
     assert_eq!(records(&log, Offset(0), 100), [(0, "a".to_owned())], "reads still succeed");
 }
+
+#[test]
+fn a_follower_accepts_more_than_segment_bytes() {
+    let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (leader, follower) = (unclean(&from, small()), unclean(&to, LogConfig { segment_bytes: 100, ..small() }));
+    for _ in 0..2 {
+        append(&leader, &[&"x".repeat(100)]);
+        let slice = leader.read(follower.end_offset(), 1000, leader.end_offset(), true).unwrap();
+        follower.append_as_follower(&slice.read_all().unwrap(), EPOCH, NOW).unwrap();
+    }
+    assert_eq!(records(&follower, Offset(0), 500), records(&leader, Offset(0), 500));
+    assert_eq!(follower.segment_count(), 2);
+}
+
+#[test]
+fn a_preallocated_segment_is_trimmed_after_preallocation_is_switched_off() {
+    for roll in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let log = unclean(&dir, LogConfig { preallocate: true, ..small() });
+        append(&log, &["a"]);
+        log.set_config(small());
+        let done = if roll { log.roll(NOW) } else { log.close() };
+        done.unwrap();
+        assert_eq!(host::fs::metadata_len(dir.path().join("00000000000000000000.log")).unwrap(), log.size());
+    }
+}

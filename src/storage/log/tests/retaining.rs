@@ -111,3 +111,14 @@ fn a_log_can_be_truncated_fully_and_restarted() {
     assert_eq!((log.start_offset(), log.end_offset()), (Offset(5000), Offset(5001)));
     assert!(names(&dir).iter().all(|name| !name.ends_with(".deleted")), "{:?}", names(&dir));
 }
+
+#[test]
+fn retention_raises_the_log_start_offset_before_it_deletes_segments() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = filled(&dir, LogConfig { retention_bytes: 0, ..small() }, 100);
+    log.set_high_watermark(log.end_offset());
+    // A directory in the way stops the deletion at its first rename.
+    host::fs::create_dir_all(dir.path().join("00000000000000000000.log.deleted")).unwrap();
+    assert!(log.enforce_retention(NOW).is_err());
+    assert_eq!((log.start_offset(), log.first_segment_base()), (Offset(100), Offset(100)));
+}

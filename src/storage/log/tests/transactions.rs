@@ -81,3 +81,29 @@ fn aborted_transactions_are_found_also_after_a_restart() {
         assert_eq!(log.last_stable_offset(), Offset(4), "a transaction with a truncated marker is open again");
     }
 }
+
+#[test]
+fn readers_do_not_open_a_transaction_index_before_it_exists() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, small());
+    // Without its directory, the append stops just before it creates the file.
+    host::fs::remove_dir_all(dir.path()).unwrap();
+    let txn = crate::log::AbortedTxn {
+        producer_id: ProducerId(1),
+        first_offset: Offset(0),
+        last_offset: Offset(1),
+        last_stable_offset: Offset(2),
+    };
+    assert!(log.active().unwrap().add_aborted(txn).is_err());
+    assert_eq!(aborted(&log, 0, 2), []);
+}
+
+#[test]
+fn a_slice_is_out_of_range_once_retention_has_deleted_its_aborted_transactions() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, LogConfig { retention_bytes: 0, ..small() });
+    append_transactions(&log);
+    let slice = log.read(Offset(0), 1000, log.end_offset(), true).unwrap();
+    assert_eq!(log.enforce_retention(NOW).unwrap(), 1);
+    assert_eq!(log.aborted_in(&slice).unwrap_err().code(), model::ErrorCode::OffsetOutOfRange);
+}

@@ -131,6 +131,17 @@ fn an_uncleanable_log_does_not_block_the_others() {
 }
 
 #[test]
+fn a_job_reports_its_failure() {
+    let root = tempfile::tempdir().unwrap();
+    let logs = open(root.path(), 1);
+    let path = filled(&logs, "t", 9, compacted(false)).dir().join("00000000000000000000.log");
+    host::fs::File::open_rw(path).unwrap().write_all_at(&[0xff], 65).unwrap();
+    let mut job = logs.clean_filthiest(SETTINGS, now()).unwrap();
+    while logs.clean_step(&mut job).is_some() {}
+    assert!(job.has_failed());
+}
+
+#[test]
 fn a_deleted_topic_is_removed_from_the_cleaner_checkpoint() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 1);
@@ -143,6 +154,7 @@ fn a_deleted_topic_is_removed_from_the_cleaner_checkpoint() {
     assert!(logs.clean_filthiest(SETTINGS, now()).is_none(), "one compaction at a time");
     logs.delete(&at("t", 0)).unwrap();
     assert_eq!(logs.clean_step(&mut job), None);
+    assert!(!job.has_failed(), "an aborted compaction needs no backoff");
     assert!(!logs.has_offline());
     logs.tick(now());
     assert_eq!(written(root.path()), []);

@@ -389,3 +389,34 @@ fn the_checksum_of_a_large_batch_is_checked_before_it_is_read() {
     assert_eq!(log.max_timestamp_offset().unwrap_err().code(), ErrorCode::CorruptMessage);
     assert_eq!(opened().end_offset(), Offset(0), "recovery truncates the corrupt batch");
 }
+
+#[test]
+fn a_corrupt_log_that_cannot_be_flushed_makes_the_shutdown_unclean() {
+    let root = tempfile::tempdir().unwrap();
+    let logs = open(root.path(), 1);
+    let (log, file, starts) = ten(&logs);
+    file.write_all_at(&[0xff], starts[5] + 16).unwrap();
+    assert!(log.truncate_to(Offset(7), now()).is_err() && log.is_corrupt());
+    logs.shutdown(BrokerEpoch(1));
+    assert!(!host::fs::exists(root.path().join("0").join(CLEAN_SHUTDOWN_FILE)));
+}
+
+#[test]
+fn an_unopened_log_keeps_its_checkpoints_and_its_need_for_recovery() {
+    for was_clean in [true, false] {
+        let root = tempfile::tempdir().unwrap();
+        let (logs, dir) = (open(root.path(), 1), root.path().join("0"));
+        let (log, ..) = ten(&logs);
+        log.increment_log_start_offset(Offset(3)).unwrap();
+        logs.shutdown(BrokerEpoch(1));
+        if !was_clean {
+            crate::dirs::remove_clean_shutdown(&dir).unwrap();
+        }
+        let written = || checkpoints::ALL.map(|name| checkpoints::read(&dir, name).unwrap());
+        let before = written();
+        host::fs::write_atomically(log.dir().join("partition.metadata"), b"").unwrap();
+        open(root.path(), 1).shutdown(BrokerEpoch(2));
+        assert_eq!(written(), before);
+        assert_eq!(host::fs::exists(dir.join(CLEAN_SHUTDOWN_FILE)), was_clean);
+    }
+}
