@@ -5,6 +5,9 @@ use crate::{CommitTopic, Event, Group, Groups, Request, State};
 /// Maximum number of members, offsets or groups in a decision that may run on a network thread.
 const MANY: usize = 100;
 
+/// Maximum size of a JoinGroup's metadata that may be decoded on a network thread.
+const MAX_METADATA_BYTES: usize = 16 << 10;
+
 impl Groups {
     /// Returns true if an event may take longer than a few tens of microseconds.
     pub fn is_heavy(&self, state: &State, event: &Event) -> bool {
@@ -18,11 +21,16 @@ impl Groups {
             | Event::Expire => return true,
         };
         match request {
-            Request::JoinGroup(request) => self.has_many(state, &request.group),
+            Request::JoinGroup(request) => {
+                request.metadata_bytes() > MAX_METADATA_BYTES || self.has_many(state, &request.group)
+            }
             Request::SyncGroup(request) => self.has_many(state, &request.group),
             Request::LeaveGroup(request) => self.has_many(state, &request.group),
             Request::DescribeGroup(request) => self.has_many(state, &request.group),
-            Request::ConsumerGroupHeartbeat(request) => self.has_many(state, &request.group),
+            // Even a short regular expression can take milliseconds to compile.
+            Request::ConsumerGroupHeartbeat(request) => {
+                request.regex.as_ref().is_some_and(|regex| !regex.is_empty()) || self.has_many(state, &request.group)
+            }
             Request::ConsumerGroupDescribe(group) => self.has_many(state, group),
             Request::ListGroups(_) => state.groups.size() > MANY,
             Request::DeleteGroup(_) | Request::OffsetDelete(_) => true,

@@ -148,6 +148,13 @@ pub struct JoinGroup {
     pub random_id: Uuid,
 }
 
+impl JoinGroup {
+    /// Returns the total size of the metadata of all protocols.
+    pub(crate) fn metadata_bytes(&self) -> usize {
+        self.protocols.iter().map(|protocol| protocol.metadata.len()).sum()
+    }
+}
+
 /// A protocol of a classic group, such as an assignor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Protocol {

@@ -18,7 +18,7 @@ impl Groups {
             return ErrorCode::InvalidGroupId;
         }
         if let Some(Group::Consumer(group)) = state.group(&request.group) {
-            return self.classic_heartbeat_in_consumer_group(now, group, request);
+            return self.classic_heartbeat_in_consumer_group(now, out.wall, group, request);
         }
         let beat = self.with_classic(now, &request.group, out, |group, ctx| group.heartbeat(ctx, request));
         beat.unwrap_or(ErrorCode::UnknownMemberId)

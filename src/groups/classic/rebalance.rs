@@ -122,7 +122,9 @@ impl ClassicGroup {
     fn next_generation(&mut self, ctx: &mut GroupContext<'_>, state: GroupState) {
         let reason = format!("generation {} began (members: {})", self.generation, self.members.len());
         ctx.out.explain(&self.id, NO_MEMBER, &reason);
-        self.subscribed = self.subscribed_topics();
+        // A generation that is too large to store fails at SyncGroup, so its subscriptions are not worth decoding.
+        let fits = self.metadata_bytes() <= ctx.settings.max_batch_bytes;
+        self.subscribed = if fits { self.subscribed_topics() } else { None };
         self.pending_sync.clear();
         self.transition_to(state, ctx.out.wall);
     }

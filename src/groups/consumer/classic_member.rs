@@ -58,6 +58,7 @@ impl Groups {
     pub(crate) fn classic_heartbeat_in_consumer_group(
         &mut self,
         now: Timestamp,
+        wall: Timestamp,
         group: &ConsumerGroup,
         request: &Heartbeat,
     ) -> ErrorCode {
@@ -69,7 +70,11 @@ impl Groups {
         };
         let id = request.group.as_str().into();
         self.start_session(now, &id, &member);
-        let must_rejoin = member.epoch < group.assignment_epoch
+        // Only ConsumerGroupHeartbeat and JoinGroup compute a target assignment. If all members are classic, one of
+        // them has to rejoin for that.
+        let needs_target = group.classic_members() == group.len() && self.is_target_due(wall, &request.group, group);
+        let must_rejoin = needs_target
+            || member.epoch < group.assignment_epoch
             || match member.state {
                 MemberState::UnrevokedPartitions => true,
                 MemberState::UnreleasedPartitions => !waits_for_partitions(group, &member),
@@ -94,7 +99,7 @@ impl Groups {
         let (mut all, mut leaving, mut draft) = (Vec::new(), Vec::new(), Draft::of(&id, Some(group)));
         for it in request.members {
             let member = match &it.instance {
-                None => group.member(&it.member).cloned().ok_or_else(|| unknown_member(&id, &it.member)),
+                None => group.member(&it.member).cloned().ok_or(ApiError::code(ErrorCode::UnknownMemberId)),
                 Some(instance) => require_static(group.static_member(instance).cloned(), instance).and_then(|member| {
                     if !it.member.is_empty() {
                         check_instance_id(&member, &it.member, instance)?;

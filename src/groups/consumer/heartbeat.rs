@@ -1,6 +1,7 @@
 //! ConsumerGroupHeartbeat (KIP-848): a member joins or reports its subscription and partitions, and receives its
 //! assignment.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{ErrorCode, Timestamp};
@@ -49,7 +50,7 @@ impl Groups {
         let joins = request.member_epoch == 0;
         let mut draft = self.open_draft(state, &request.group, joins)?;
         let before = draft.group.clone();
-        self.check_group_size(&before, &request.member)?;
+        self.check_group_size(&before, &request.member, request.instance.as_deref())?;
         if request.member.is_empty() {
             request.member = request.random_id.to_string();
         }
@@ -93,10 +94,17 @@ impl Groups {
         Ok(result)
     }
 
-    /// Returns GROUP_MAX_SIZE_REACHED if the group has no room for the member.
-    pub(crate) fn check_group_size(&self, group: &ConsumerGroup, member: &str) -> Result<(), ApiError> {
+    /// Returns GROUP_MAX_SIZE_REACHED if the group has no room for the member. A returning static member needs
+    /// none: it replaces its old member id.
+    pub(crate) fn check_group_size(
+        &self,
+        group: &ConsumerGroup,
+        member: &str,
+        instance: Option<&str>,
+    ) -> Result<(), ApiError> {
         let most = self.settings.consumer.max_size;
-        if group.len() as i64 >= i64::from(most) && group.member(member).is_none() {
+        let is_returning = instance.is_some_and(|instance| group.static_member(instance).is_some());
+        if group.len() as i64 >= i64::from(most) && group.member(member).is_none() && !is_returning {
             let message = format!("The consumer group has reached its maximum capacity of {most} members.");
             return Err(ApiError::new(ErrorCode::GroupMaxSizeReached, message));
         }
@@ -179,10 +187,11 @@ fn update_member(member: &mut Member, request: &ConsumerGroupHeartbeat) {
     if let Some(assignor) = &request.assignor {
         member.assignor = Some(assignor.clone());
     }
-    if let Some(topics) = &request.topics
-        && !(topics.len() == member.topics.len() && topics.iter().all(|topic| member.topics.contains(topic)))
-    {
-        member.topics = Arc::new(topics.iter().cloned().collect());
+    if let Some(topics) = &request.topics {
+        let topics: BTreeSet<_> = topics.iter().cloned().collect();
+        if topics != *member.topics {
+            member.topics = Arc::new(topics);
+        }
     }
     if let Some(regex) = &request.regex {
         member.regex = Some(regex.as_str().into()).filter(|regex: &Arc<str>| !regex.is_empty());

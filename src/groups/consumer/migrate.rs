@@ -28,6 +28,9 @@ impl Groups {
         draft.records.push(Record::GroupMetadata(key, None));
         let Some(group) = self.classic_group(id).filter(|it| !it.members.is_empty()) else { return Ok(draft) };
         self.check_upgrade(group)?;
+        if group.metadata_bytes() > self.settings.max_batch_bytes {
+            return Err(ApiError::code(ErrorCode::UnknownServerError)); // The members' records would not fit in a batch.
+        }
         let members = group.members.values().map(|member| self.to_consumer_member(group, member));
         let members = members.collect::<Result<Vec<_>, _>>()?;
         let generation = group.generation;

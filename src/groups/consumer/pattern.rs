@@ -78,6 +78,18 @@ mod tests {
     }
 
     #[test]
+    fn unclosed_counts_and_posix_classes_are_literal() {
+        assert_eq!(matches("a{1b{2}", &["a{1bb", "abb"]), ["a{1bb"]);
+        assert_eq!(matches(&format!("[{}]", "[:a".repeat(10_000)), &["a", "b"]), ["a"]);
+    }
+
+    #[test]
+    fn ignoring_case_works_for_wide_ranges() {
+        assert_eq!(matches(r"(?i)[\x{80}-\x{10ffff}]", &["a", "k", "S"]), ["S", "k"]);
+        assert_eq!(matches(&format!("(?i)[{}]", r"\p{Any}".repeat(4_000)), &["a"]), ["a"]);
+    }
+
+    #[test]
     fn errors_have_re2s_messages() {
         let wrong = |pattern| check(pattern).unwrap_err();
         assert_eq!(wrong("["), "missing closing ]");

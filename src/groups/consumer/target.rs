@@ -20,18 +20,23 @@ impl Groups {
     /// and is ignored if it is in the future.
     pub(crate) fn update_target(&self, wall: Timestamp, draft: &mut Draft) {
         let group = &draft.group;
-        let interval = self.group_config(&draft.id).and_then(|it| it.consumer_assignment_interval_ms);
-        let interval = interval.or(self.cluster.consumer_assignment_interval_ms);
-        let interval = interval.unwrap_or(self.settings.consumer.assignment_interval_ms);
-        let is_recent = (0..i64::from(interval)).contains(&wall.ms_since(group.assigned_at));
-        let due = group.assigned_at.0 == 0 || !is_recent;
-        if group.assignment_epoch >= group.epoch || !due {
+        if !self.is_target_due(wall, &draft.id, group) {
             return;
         }
         let preferred = group.preferred_assignor().and_then(Assignor::named);
         let assignor = preferred.unwrap_or(self.default_assignor());
         let assignment = assignor.assign(&spec(group, &self.cluster));
         write(wall, draft, assignment);
+    }
+
+    /// Returns true if the group epoch has no target assignment yet and the assignment interval has passed.
+    pub(crate) fn is_target_due(&self, wall: Timestamp, id: &str, group: &ConsumerGroup) -> bool {
+        let interval = self.group_config(id).and_then(|it| it.consumer_assignment_interval_ms);
+        let interval = interval.or(self.cluster.consumer_assignment_interval_ms);
+        let interval = interval.unwrap_or(self.settings.consumer.assignment_interval_ms);
+        let is_recent = (0..i64::from(interval)).contains(&wall.ms_since(group.assigned_at));
+        let due = group.assigned_at.0 == 0 || !is_recent;
+        group.assignment_epoch < group.epoch && due
     }
 
     /// The assignor for members that prefer none: the first of `group.consumer.assignors`.

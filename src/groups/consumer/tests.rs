@@ -240,3 +240,48 @@ fn the_history_says_who_left_expired_or_changed_its_subscription() {
     "#]]
     .assert_eq(&events.iter().map(line).collect::<String>());
 }
+
+#[test]
+fn a_static_member_can_return_to_a_full_group() {
+    let consumer = ConsumerSettings { max_size: 1, ..ConsumerSettings::default() };
+    let mut kit = Kit::with(Settings { consumer, ..Settings::default() });
+    let named = |instance: &str, beat| ConsumerGroupHeartbeat { instance: Some(instance.into()), ..beat };
+    kit.beat(named("i", join("m1", &["a"]))).unwrap();
+    kit.beat(named("i", beat("m1", -2, None))).unwrap();
+    assert_eq!(kit.beat(named("j", join("m2", &["a"]))).unwrap_err().code, ErrorCode::GroupMaxSizeReached);
+    assert_eq!(count(&kit.beat(named("i", join("m2", &["a"]))).unwrap()), 4);
+}
+
+#[test]
+fn a_repeated_topic_does_not_hide_a_changed_subscription() {
+    let mut kit = Kit::new();
+    let epoch = kit.beat(join("m1", &["a", "b"])).unwrap().epoch;
+    let topics = Some(vec!["a".into(), "a".into()]);
+    kit.beat(ConsumerGroupHeartbeat { topics, ..beat("m1", epoch, None) }).unwrap();
+    assert_eq!(kit.group().unwrap().member("m1").unwrap().topics.len(), 1);
+}
+
+#[test]
+fn a_transactional_commit_with_a_future_epoch_is_an_illegal_generation() {
+    let mut kit = Kit::new();
+    let epoch = kit.beat(join("m1", &["a"])).unwrap().epoch;
+    let request = Request::TxnOffsetCommit(TxnOffsetCommit {
+        group: "g".into(),
+        producer: model::ProducerIdAndEpoch { id: model::ProducerId(1), epoch: model::ProducerEpoch(0) },
+        member: "m1".into(),
+        instance: None,
+        generation: epoch + 1,
+        topics: vec![],
+        check: model::TransactionCheck::Ongoing,
+    });
+    let responses = kit.event(Event::Request { to: Token(1), request });
+    assert_eq!(responses, [(Token(1), Response::TxnOffsetCommit(Err(ErrorCode::IllegalGeneration)))]);
+}
+
+#[test]
+fn a_long_regex_is_not_parsed_on_a_network_thread() {
+    let kit = Kit::new();
+    let heartbeat = ConsumerGroupHeartbeat { regex: Some("{".repeat(32_000)), ..join("m1", &[]) };
+    let request = Request::ConsumerGroupHeartbeat(Box::new(heartbeat));
+    assert!(kit.shard.machine().is_heavy(kit.shard.latest(), &Event::Request { to: Token(1), request }));
+}

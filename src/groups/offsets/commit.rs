@@ -62,9 +62,10 @@ impl Groups {
             transactional: true,
             knows_epochs: true,
         };
-        let validator = self.validate_commit(state, &request.group, &committer, ErrorCode::IllegalGeneration)?;
         // TxnOffsetCommit has no STALE_MEMBER_EPOCH, only ILLEGAL_GENERATION.
         let stale = |error| if error == ErrorCode::StaleMemberEpoch { ErrorCode::IllegalGeneration } else { error };
+        let validator =
+            self.validate_commit(state, &request.group, &committer, ErrorCode::IllegalGeneration).map_err(stale)?;
         self.check_partitions(&validator, &request.topics).map_err(stale)?;
         let producer = request.producer;
         let committed_at = (out.wall, None);
@@ -123,11 +124,13 @@ impl Groups {
         out: &mut Decision,
         record: impl Fn(OffsetCommitKey, Option<OffsetCommitValue>) -> Record,
     ) -> Result<Vec<RejectedOffset>, ErrorCode> {
-        const PER_RECORD: usize = 64; // An upper bound on a record's size in bytes, excluding its strings.
-        let (mut rejected, mut bytes, mut longest) = (Vec::new(), 0, group.len());
+        // Checked first, because each record holds a copy of the group id.
+        if !self.offsets_fit_in_batch(group, &topics) {
+            return Err(ErrorCode::UnknownServerError); // The request is committed as a whole or not at all.
+        }
+        let mut rejected = Vec::new();
         out.records.reserve_exact(topics.iter().map(|topic| topic.partitions.len()).sum());
         for (at, topic) in topics.into_iter().enumerate() {
-            longest = longest.max(topic.name.len());
             for (partition, CommitPartition { index, offset, leader_epoch, metadata }) in
                 topic.partitions.into_iter().enumerate()
             {
@@ -151,15 +154,26 @@ impl Groups {
                     topic_id: topic.id,
                     unknown_tags: Tags::new(),
                 };
-                bytes += group.len() + topic.name.len() + value.metadata.len() + PER_RECORD;
                 out.records.push(record(key, Some(value)));
             }
         }
-        if longest > MAX_STRING_LEN || bytes > self.settings.max_batch_bytes {
-            out.records.clear(); // The request is committed as a whole or not at all.
-            return Err(ErrorCode::UnknownServerError);
-        }
         Ok(rejected)
+    }
+
+    /// Returns true if the records of a commit can be encoded and fit in one batch.
+    fn offsets_fit_in_batch(&self, group: &str, topics: &[CommitTopic]) -> bool {
+        const PER_RECORD: usize = 64; // An upper bound on a record's size in bytes, excluding its strings.
+        let (mut bytes, mut longest) = (0, group.len());
+        for topic in topics {
+            longest = longest.max(topic.name.len());
+            for partition in &topic.partitions {
+                let metadata = partition.metadata.as_deref().unwrap_or_default();
+                if !self.is_too_long(metadata) {
+                    bytes += group.len() + topic.name.len() + metadata.len() + PER_RECORD;
+                }
+            }
+        }
+        longest <= MAX_STRING_LEN && bytes <= self.settings.max_batch_bytes
     }
 
     /// Returns true if a metadata string exceeds the limit, in UTF-16 code units as Kafka counts.

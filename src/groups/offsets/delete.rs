@@ -1,5 +1,7 @@
 //! OffsetDelete (KIP-496), and the deletion of all offsets of a group.
 
+use std::collections::BTreeSet;
+
 use model::{ErrorCode, PartitionIndex, TopicName};
 
 use super::Offsets;
@@ -28,14 +30,17 @@ impl Groups {
         {
             return Err(ErrorCode::NonEmptyGroup);
         }
-        let mut results = Vec::new();
+        let (mut results, mut seen) = (Vec::new(), BTreeSet::new());
         for (name, partitions) in request.topics {
             let subscribed = self.is_subscribed(id, group, &name);
             let mut delete = |index: PartitionIndex| {
                 if subscribed {
                     return (index, ErrorCode::GroupSubscribedToTopic);
                 }
-                if state.offsets.get(id, &name, index).is_some() || state.offsets.is_unstable(id, &name, index) {
+                // A repeated partition gets only one tombstone, because each holds a copy of the group id.
+                if seen.insert((name.clone(), index))
+                    && (state.offsets.get(id, &name, index).is_some() || state.offsets.is_unstable(id, &name, index))
+                {
                     out.records.push(tombstone(id, &name, index));
                 }
                 (index, ErrorCode::None)

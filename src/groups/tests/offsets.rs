@@ -270,3 +270,35 @@ fn undecodable_subscriptions_protect_all_offsets() {
     "#]]
     .assert_eq(&transcript(&mut script));
 }
+
+#[test]
+fn no_records_are_built_for_a_commit_larger_than_a_batch() {
+    let mut request = OffsetCommit { group: "g".repeat(32_000), ..committing("t", 5) };
+    request.topics[0].partitions = vec![request.topics[0].partitions[0].clone(); 100];
+    let (script, mut groups) = (script(), Groups::new(Settings::default()));
+    let mut out = crate::Decision::new(script.now);
+    let result = groups.offset_commit(script.shard.latest(), script.now, request, &mut out);
+    assert_eq!(result, Err(model::ErrorCode::UnknownServerError));
+    assert_eq!(out.records.capacity(), 0);
+}
+
+#[test]
+fn an_offset_that_is_listed_repeatedly_gets_one_tombstone() {
+    let mut script = script();
+    commit(&mut script, committing("t", 5));
+    delete(&mut script, "g", &["t", "t", "t"]);
+    assert_eq!(script.text().matches("tombstone").count(), 1);
+}
+
+#[test]
+fn subscriptions_larger_than_a_batch_are_not_decoded() {
+    let mut script = with(Settings { max_batch_bytes: 500, ..Settings::default() });
+    for (client, name) in [(1, "a"), (2, "b")] {
+        let protocols = vec![Protocol { name: "range".into(), metadata: subscription(&[""; 200]) }];
+        join(&mut script, client, JoinGroup { protocols, ..joining(name) });
+    }
+    pass(&mut script, 6_000);
+    let group = script.shard.machine().classic_group("g").unwrap();
+    assert_eq!((group.generation, group.members.len()), (1, 2));
+    assert_eq!(group.subscribed, None);
+}

@@ -40,7 +40,7 @@ impl Groups {
         if !migration.upgrade && !migration.downgrade {
             return Err(ApiError::code(ErrorCode::InconsistentGroupProtocol));
         }
-        self.check_group_size(group, &request.member)?;
+        self.check_group_size(group, &request.member, request.instance.as_deref())?;
         // At least one protocol must be supported by all classic members.
         let by_all = |name: &str| {
             let mut classic = group.members().filter_map(|member| member.classic.as_ref());
@@ -79,6 +79,10 @@ impl Groups {
         let downgrade = replaced.as_ref().is_some_and(|old| {
             old.classic.is_none() && before.classic_members() + 1 == before.len() && self.allows_classic(before.len())
         });
+        // Reject metadata that cannot be stored before decoding it, which takes many times its size in memory.
+        if request.metadata_bytes() > self.settings.max_batch_bytes {
+            return Err(ApiError::code(ErrorCode::UnknownServerError));
+        }
         let subscription = request.protocols.first().and_then(|it| embedded::subscription(&it.metadata, &self.cluster));
         let subscription = subscription.ok_or(ApiError::code(ErrorCode::UnknownServerError))?;
         let mut updated = member.clone();

@@ -38,7 +38,7 @@ type ParseResult<T> = Result<T, &'static str>;
 /// Parses `pattern`.
 pub(super) fn parse(pattern: &str) -> ParseResult<Hir> {
     let (level, opened) = (Level::default(), vec![]);
-    let mut parser = Parser { rest: pattern, fold: false, level, opened, names: BTreeSet::new() };
+    let mut parser = Parser { rest: pattern, fold: false, level, opened, names: BTreeSet::new(), may_have_posix: true };
     parser.run()?;
     if parser.opened.is_empty() { Ok(parser.level.close().hir) } else { Err(errors::PAREN) }
 }
@@ -51,6 +51,8 @@ struct Parser<'a> {
     /// The enclosing levels, with their `fold`.
     opened: Vec<(Level, bool)>,
     names: BTreeSet<&'a str>,
+    /// False once a search for the `:]` that ends a POSIX class has failed, so that the search is not repeated.
+    may_have_posix: bool,
 }
 
 /// The contents of one pair of parentheses, as parsed so far.
@@ -168,11 +170,16 @@ impl<'a> Parser<'a> {
         self.class(class)
     }
 
-    /// Adds the other cases of all characters to `class`, if matching ignores case.
+    /// Adds the other cases of its letters to `class`, if matching ignores case.
     fn folded(&self, mut class: ClassUnicode) -> ClassUnicode {
         if self.fold {
+            // Folding visits every character of a range, so it is limited to those that can match a topic name: ASCII
+            // letters, the long s and the Kelvin sign.
+            let mut letters = class::of(&["AZ", "az", "\u{17f}\u{17f}", "\u{212a}\u{212a}"]);
+            letters.intersect(&class);
             // Fails only without Unicode tables, which are compiled in.
-            let _ = class.try_case_fold_simple();
+            let _ = letters.try_case_fold_simple();
+            class.union(&letters);
         }
         class
     }
@@ -195,6 +202,10 @@ impl<'a> Parser<'a> {
                 && !text.is_empty()
                 && (text == "0" || !text.starts_with('0'))
         };
+        let after = self.rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
+        if !after.starts_with('}') {
+            return Ok(None); // Searching further for every literal brace would take quadratic time.
+        }
         let text = self.rest.split_once('}').map(|(inside, rest)| (inside.split_once(','), inside, rest));
         let (least, most, rest) = match text {
             Some((None, inside, rest)) if is_number(inside) => (inside, Some(inside), rest),

@@ -578,3 +578,29 @@ fn a_classic_member_that_does_not_rejoin_in_time_is_fenced() {
         = consumer group, Assigning, epoch 4: c (consumer) at epoch 3: assigned [0, 1]
     "#]]);
 }
+
+#[test]
+fn classic_members_take_over_the_partitions_of_the_last_consumer() {
+    let mut scenario = one_of_each("upgrade");
+    scenario.consumer_heartbeats(1, "", beat("c", 2, None));
+    scenario.consumer_heartbeats(1, "", owning("c", 2, &[0, 1]));
+    scenario.joins(2, "a", &[]);
+    scenario.syncs(2, "a", 3, &[]);
+    scenario.consumer_heartbeats(1, "", beat("c", -1, None));
+    scenario.text.clear();
+    scenario.heartbeats(2, "a", 3);
+    scenario.joins(2, "a", &[]);
+    scenario.heartbeats(2, "a", 4);
+    scenario.expect(expect![[r#"
+        > a sends Heartbeat
+        < 2 REBALANCE_IN_PROGRESS
+        > a joins as a classic member
+        + write target of a: [0, 1, 2, 3]
+        + write target epoch 4
+        + write a at epoch 4: assigned [0, 1, 2, 3], revoking []
+        < 2 generation 4
+        > a sends Heartbeat
+        < 2 NONE
+        = consumer group, Stable, epoch 4: a (classic) at epoch 4: assigned [0, 1, 2, 3]
+    "#]]);
+}

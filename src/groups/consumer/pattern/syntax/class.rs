@@ -60,7 +60,8 @@ pub(super) fn any() -> ClassUnicode {
     ClassUnicode::new([ClassUnicodeRange::new('\0', char::MAX)])
 }
 
-fn of(ranges: &[&str]) -> ClassUnicode {
+/// Returns the class of these ranges, each given as its first and last character.
+pub(super) fn of(ranges: &[&str]) -> ClassUnicode {
     let range = |range: &&str| {
         let mut ends = range.chars();
         Some(ClassUnicodeRange::new(ends.next()?, ends.next()?))
@@ -72,18 +73,18 @@ impl Parser<'_> {
     /// Parses a class after `[`, including the closing bracket.
     pub(super) fn brackets(&mut self) -> ParseResult<ClassUnicode> {
         let negated = self.take("^");
-        let mut class = ClassUnicode::empty();
+        let mut ranges = Vec::new();
         let mut first = true;
         while first || !self.rest.starts_with(']') {
             first = false;
             if let Some(set) = self.posix()? {
-                class.union(&set);
+                ranges.extend_from_slice(set.ranges());
                 continue;
             }
             if let Some(escaped) = self.rest.strip_prefix('\\') {
                 let from = std::mem::replace(&mut self.rest, escaped);
                 if let Some(set) = self.set()? {
-                    class.union(&set);
+                    ranges.extend_from_slice(set.ranges());
                     continue;
                 }
                 self.rest = from;
@@ -99,10 +100,10 @@ impl Parser<'_> {
                 }
             }
             let range = self.folded(ClassUnicode::new([ClassUnicodeRange::new(low, high)]));
-            class.union(&range);
+            ranges.extend_from_slice(range.ranges());
         }
         self.next();
-        Ok(signed(class, negated))
+        Ok(signed(ClassUnicode::new(ranges), negated))
     }
 
     fn class_char(&mut self) -> ParseResult<char> {
@@ -114,7 +115,9 @@ impl Parser<'_> {
 
     /// Parses a class such as `[:alpha:]` inside of brackets.
     fn posix(&mut self) -> ParseResult<Option<ClassUnicode>> {
-        let Some((name, rest)) = self.rest.strip_prefix("[:").and_then(|rest| rest.split_once(":]")) else {
+        let Some(inside) = self.rest.strip_prefix("[:").filter(|_| self.may_have_posix) else { return Ok(None) };
+        let Some((name, rest)) = inside.split_once(":]") else {
+            self.may_have_posix = false;
             return Ok(None);
         };
         self.rest = rest;
