@@ -6,6 +6,8 @@ mod handlers;
 mod observers;
 mod partition_quota;
 mod service;
+#[cfg(test)]
+mod tests;
 
 use std::sync::{Arc, Weak};
 

@@ -237,8 +237,8 @@ impl Controllers {
         }
     }
 
-    /// Forwards a request if another node is the active controller. Retries until the timeout; then this node's own
-    /// controller handles it, and responds with NOT_CONTROLLER.
+    /// Forwards a request if another node is the active controller. Retries until the timeout or a permanent error;
+    /// then this node's own controller handles it, and responds with NOT_CONTROLLER.
     async fn forward_to_remote<R: Request>(&self, context: &Context, request: &R) -> ForwardResult {
         let deadline = host::clock::monotonic().plus(self.request_timeout);
         loop {
@@ -252,7 +252,7 @@ impl Controllers {
                         () = self.resigned(&address) => Ok(None),
                     };
                     match forwarded {
-                        Ok(Some(response)) => return ForwardResult::Response(response),
+                        Ok(Some(result)) => return result,
                         Ok(None) => {}
                         Err(error) => {
                             tracing::debug!(controller = %address.node, %error, "forwarding failed; it is retried")
@@ -269,14 +269,21 @@ impl Controllers {
     }
 
     /// Sends a request in an Envelope, and waits until this broker has published the change that the response reports.
-    /// Returns the inner response, or `None` if the receiver is not the active controller.
+    /// Returns `None` if the receiver is not the active controller, and [`ForwardResult::Local`] after an error that a
+    /// retry would only repeat.
     async fn send_envelope<R: Request>(
         &self,
         context: &Context,
         request: &R,
         address: &Address,
-    ) -> io::Result<Option<Bytes>> {
-        let envelope = envelope(context, request).map_err(io::Error::other)?;
+    ) -> io::Result<Option<ForwardResult>> {
+        let envelope = match envelope(context, request) {
+            Ok(envelope) => envelope,
+            Err(error) => {
+                tracing::warn!(%error, "a request cannot be encoded for forwarding");
+                return Ok(Some(ForwardResult::Local));
+            }
+        };
         let _permit = self.in_flight.acquire().await.map_err(io::Error::other)?;
         let response = self.pool.call(address, &envelope, self.request_timeout).await?;
         match ErrorCode::from_code(response.error_code) {
@@ -284,14 +291,15 @@ impl Controllers {
             Some(ErrorCode::NotController) => return Ok(None),
             error => {
                 let error = error.map_or("an unknown error", ErrorCode::name);
-                return Err(io::Error::other(format!("the controller rejected a forwarded request: {error}")));
+                tracing::warn!(controller = %address.node, error, "the controller rejected a forwarded request");
+                return Ok(Some(ForwardResult::Local));
             }
         }
         let applied = response.unknown_tagged_fields.get(&APPLIED).and_then(|bytes| bytes.first_chunk());
         if let Some(offset) = applied.map(|bytes| Offset(i64::from_be_bytes(*bytes))) {
             self.until_published(|end| end > offset).await;
         }
-        Ok(response.response_data)
+        Ok(response.response_data.map(ForwardResult::Response))
     }
 
     fn route(&self) -> Route {

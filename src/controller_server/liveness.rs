@@ -5,7 +5,7 @@ mod connection;
 mod probe;
 mod probes;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +81,7 @@ async fn send_ticks(quorum: &Quorum) {
                 RETRY_DELAY
             }
             Err(SubmitError::Failed(_) | SubmitError::ShutDown) => return,
-            Err(SubmitError::NoMajority | SubmitError::NotController { .. }) => RETRY_DELAY,
+            Err(SubmitError::NoMajority | SubmitError::NotController { .. } | SubmitError::TooLarge) => RETRY_DELAY,
         };
         host::task::sleep(pause).await;
     }

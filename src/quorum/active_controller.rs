@@ -98,10 +98,15 @@ impl ActiveController {
                         proposals.extend(Proposal::new(std::mem::take(&mut bytes).into()));
                     }
                 }
-                Err(reason) => {
-                    tracing::error!(reason, "the records of an event cannot be encoded");
+                Err(error) => {
+                    match &error {
+                        SubmitError::Failed(reason) => {
+                            tracing::error!(%reason, "the records of an event cannot be encoded")
+                        }
+                        _ => tracing::warn!(%error, "rejecting an event"),
+                    }
                     let effects = self.shard.on_append_rejected(now, &append);
-                    self.reject(effects, &SubmitError::Failed(reason.into()));
+                    self.reject(effects, &error);
                 }
             }
         }
@@ -159,6 +164,8 @@ impl ActiveController {
     }
 }
 
+/// Encodes the records of one event. They are split into as many batches as needed, unless they are `atomic`. Decisions
+/// that must not fail, such as fencing a broker, are therefore never atomic.
 fn encode(
     base: Offset,
     records: &[Record],
@@ -166,9 +173,14 @@ fn encode(
     epoch: LeaderEpoch,
     version: MetadataVersion,
     now: Timestamp,
-) -> Result<Vec<Bytes>, String> {
-    let encoded: Vec<Bytes> =
-        records.iter().map(|record| record.encode(version).map_err(|e| e.to_string())).collect::<Result<_, _>>()?;
-    let limit = if atomic { usize::MAX } else { MAX_BATCH };
-    batches::record_batches(base, epoch, now, encoded, (limit, i32::MAX)).map_err(|e| e.to_string())
+) -> Result<Vec<Bytes>, SubmitError> {
+    let failed = |reason: String| SubmitError::Failed(reason.into());
+    let encoded = records.iter().map(|record| record.encode(version).map_err(|e| failed(e.to_string())));
+    let encoded: Vec<Bytes> = encoded.collect::<Result<_, _>>()?;
+    let batches =
+        batches::record_batches(base, epoch, now, encoded, (MAX_BATCH, i32::MAX)).map_err(|e| failed(e.to_string()))?;
+    if (atomic && batches.len() > 1) || batches.iter().any(|batch| batch.len() > MAX_BATCH) {
+        return Err(SubmitError::TooLarge);
+    }
+    Ok(batches)
 }

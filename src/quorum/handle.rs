@@ -107,6 +107,9 @@ pub enum SubmitError {
     /// The leader has no contact with a majority of the voters. The event may still be committed if contact returns.
     #[error("a majority of the controllers cannot be reached, so nothing can be committed")]
     NoMajority,
+    /// A single record, or records that must be written together, exceed the maximum batch size. Nothing was written.
+    #[error("the records do not fit into one batch of the metadata log")]
+    TooLarge,
     /// The disk failed, or the voter panicked. The event may or may not have been committed.
     #[error("the metadata log failed: {0}")]
     Failed(Arc<str>),

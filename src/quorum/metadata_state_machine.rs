@@ -143,6 +143,12 @@ impl MetadataStateMachine {
         }
     }
 
+    /// Replaces this state machine with a newly loaded one. Existing [`ChangeHistory`] handles show the new history.
+    pub(crate) fn replace_with(&mut self, loaded: Self) {
+        std::mem::swap(&mut *self.history.lock(), &mut *loaded.history.lock());
+        *self = Self { history: self.history.clone(), ..loaded };
+    }
+
     /// Marks a log inherited from Apache Kafka as committed, and completes a pending replacement of the local log. Call
     /// it when a later Raft entry is committed. Returns true if the log was unconfirmed until now.
     pub(crate) fn confirm(&mut self, now: Timestamp) -> Result<bool, StateMachineError> {

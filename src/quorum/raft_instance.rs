@@ -87,7 +87,7 @@ impl RaftInstance {
             }
             state_machine.log().close()?;
             let started = start::start(&config, clock::now())?;
-            *state_machine = started.state_machine;
+            state_machine.replace_with(started.state_machine);
             let applied = (!state_machine.is_unconfirmed()).then(|| state_machine.applied());
             drop(state_machine);
             if let Some(applied) = applied {

@@ -114,6 +114,11 @@ impl Context {
         self.key() == ApiKey::DescribeQuorum && self.version() >= 2
     }
 
+    /// ElectLeaders: returns whether the response has a top-level error (1, KIP-460).
+    pub fn has_election_error(&self) -> bool {
+        self.version() >= 1
+    }
+
     /// UpdateFeatures: returns whether the response has a result per feature (0 and 1), not just a top-level error.
     pub fn has_feature_results(&self) -> bool {
         self.key() == ApiKey::UpdateFeatures && self.version() <= 1

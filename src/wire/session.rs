@@ -26,6 +26,9 @@ pub struct Session {
     pub is_token_authenticated: bool,
     /// True if a broker forwarded the request; `protocol` then describes the broker's connection, not the client's.
     pub is_forwarded: bool,
+    /// True once a request has failed with NOT_CONTROLLER. Only read for forwarded requests, which each have a session
+    /// of their own.
+    pub got_not_controller: Arc<AtomicBool>,
     /// True for requests that a node sends to itself: they are always authorized.
     pub is_own: bool,
     /// Number of partitions on which delayed fetches of this connection are parked.
@@ -48,6 +51,7 @@ impl Session {
             principal: KafkaPrincipal::anonymous(),
             is_token_authenticated: false,
             is_forwarded: false,
+            got_not_controller: Arc::default(),
             is_own: false,
             delayed_partitions: Arc::default(),
             port: 0,

@@ -112,7 +112,9 @@ async fn connect(node: &Node, leader: NodeId) -> io::Result<Connection> {
     let address = node.address_of(leader, &config.listeners.inter_broker);
     let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address of the leader"))?;
     let client_id = format!("broker-{}-fetcher-0", node.id());
-    let receive_buffer_bytes = config.replication.socket_receive_buffer_bytes;
+    // A fixed size turns off the kernel's autotuning, so Kafka's small default is not applied.
+    let is_configured = config.settings().contains_key("replica.socket.receive.buffer.bytes");
+    let receive_buffer_bytes = if is_configured { config.replication.socket_receive_buffer_bytes } else { -1 };
     Connection::connect(&host, port, &node.channel, receive_buffer_bytes, client_id, deadline(node)).await
 }
 

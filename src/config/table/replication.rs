@@ -14,7 +14,7 @@ keys! {
     "replica.socket.timeout.ms" Int "30000" any(), High ReadOnly,
         "Timeout of a follower's requests to the leader. Must be at least replica.fetch.wait.max.ms.";
     "replica.socket.receive.buffer.bytes" Int "65536" any(), High ReadOnly,
-        "Receive buffer of connections to leaders.";
+        "Receive buffer of connections to leaders. Unless this is set explicitly, the operating system sizes it.";
     "replica.fetch.max.bytes" Int "1048576" at_least(0), Medium ReadOnly,
         "Maximum bytes of each partition in a follower's fetch. The first batch is returned even if it is larger.";
     "replica.fetch.wait.max.ms" Int "500" any(), High ReadOnly,

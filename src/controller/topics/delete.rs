@@ -69,11 +69,11 @@ fn find(image: &Image, topic: &TopicRef) -> DeleteTopicResult {
         (None, id) if id.is_zero() => outcome(topic, request("Neither topic name nor id were specified.")),
         (Some(name), id) if id.is_zero() => match image.topic(name) {
             Some(found) => DeleteTopicResult { name: Some(name.clone()), id: found.id, result: Ok(()) },
-            None => outcome(topic, Err(unknown_topic())),
+            None => outcome(topic, Err(topic.unknown_error())),
         },
         (None, id) => match image.topic_by_id(id) {
             Some(found) => DeleteTopicResult { name: Some(found.name.to_string()), id, result: Ok(()) },
-            None => outcome(topic, Err(unknown_id())),
+            None => outcome(topic, Err(topic.unknown_error())),
         },
         (Some(_), _) => outcome(topic, request("You may not specify both topic name and topic id.")),
     }
@@ -104,10 +104,14 @@ fn duplicate_id() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic id.")
 }
 
-fn unknown_topic() -> ApiError {
-    ApiError::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
-}
-
-fn unknown_id() -> ApiError {
-    ApiError::new(ErrorCode::UnknownTopicId, "This server does not host this topic ID.")
+impl TopicRef {
+    /// Returns the error to report if the topic does not exist.
+    pub fn unknown_error(&self) -> ApiError {
+        match self.name {
+            Some(_) => {
+                ApiError::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
+            }
+            None => ApiError::new(ErrorCode::UnknownTopicId, "This server does not host this topic ID."),
+        }
+    }
 }

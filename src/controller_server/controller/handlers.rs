@@ -31,8 +31,12 @@ mod sasl;
 mod unregister_broker;
 mod update_features;
 
-use controller::ApiError;
+use std::sync::atomic::Ordering;
+
+use controller::{ApiError, Reply};
 use model::ErrorCode;
+use quorum::SubmitError;
+use wire::Context;
 
 pub use describe_quorum::METADATA_TOPIC;
 pub use envelope::APPLIED;
@@ -40,4 +44,20 @@ pub use envelope::APPLIED;
 /// The error of CreateAcls and DeleteAcls without an authorizer.
 fn no_authorizer() -> ApiError {
     ApiError::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
+}
+
+/// Returns the error for a request whose event did not get the expected reply.
+fn submit_error(context: &Context, result: &Result<Reply, SubmitError>) -> ApiError {
+    match result {
+        Err(SubmitError::TooLarge) => {
+            ApiError::new(ErrorCode::PolicyViolation, "Unable to perform excessively large batch operation.")
+        }
+        _ => not_controller(context),
+    }
+}
+
+/// Returns NOT_CONTROLLER. If the request was forwarded, its Envelope fails too, so that the broker retries.
+fn not_controller(context: &Context) -> ApiError {
+    context.session().got_not_controller.store(true, Ordering::Relaxed);
+    ApiError::code(ErrorCode::NotController)
 }

@@ -1,6 +1,6 @@
 //! Brokers that are killed, silent, or misbehave: which of them the controllers fence, and when.
 
-mod kit;
+pub(crate) mod kit;
 
 use std::time::Duration;
 

@@ -8,8 +8,8 @@ use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, Interest};
-use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpSocket, TcpStream};
 
 use super::SocketOptions;
 use super::listener::canonical;
@@ -29,7 +29,12 @@ impl Stream {
     /// Connects. Only the system's timeout applies: wrap it in `task::timeout`. Errors name the address.
     pub async fn connect(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
         let named = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
-        let inner = TcpStream::connect(address).await.map_err(named)?;
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(named)?;
+        // Set the receive buffer before the handshake, which negotiates the TCP window scale.
+        if let Ok(size @ 1..) = u32::try_from(options.receive_buffer_bytes) {
+            socket.set_recv_buffer_size(size).map_err(named)?;
+        }
+        let inner = socket.connect(address).await.map_err(named)?;
         Self::set_up(inner, address, options).map_err(named)
     }
 
@@ -176,6 +181,16 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let (ours, theirs) = tokio::join!(Stream::connect(address, options), listener.accept());
         (ours.unwrap(), theirs.unwrap())
+    }
+
+    #[tokio::test]
+    async fn an_outgoing_connection_has_the_requested_receive_buffer() {
+        let options = SocketOptions { receive_buffer_bytes: 10_000, ..SocketOptions::default() };
+        let listener = Listener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), options).unwrap();
+        let stream = Stream::connect(listener.local_addr().unwrap(), options).await.unwrap();
+        let size = SockRef::from(&stream.inner).recv_buffer_size().unwrap();
+        // Linux doubles the requested size.
+        assert!((10_000..=20_000).contains(&size), "{size}");
     }
 
     #[tokio::test]

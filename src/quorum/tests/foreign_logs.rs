@@ -183,6 +183,23 @@ async fn a_late_voter_with_an_uncommitted_newer_epoch_is_truncated() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_change_history_stays_current_when_the_log_is_replaced() {
+    let logs = [written(9, &["a"]), written(9, &["a"]), written(9, &["a", "bb"])];
+    let mut all = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
+    all.start(ONE).await;
+    all.start(TWO).await;
+    all.create_on_all("before").await;
+    all.cluster.net.isolate(THREE);
+    all.start(THREE).await;
+    let history = all.cluster.at(THREE).history();
+    all.cluster.net.heal();
+    all.create_on_all("after").await;
+    let times = |history: ChangeHistory| history.latest().iter().map(|change| change.time).collect::<Vec<_>>();
+    assert_eq!(times(history), times(all.cluster.at(THREE).history()));
+    all.converge(&["a".to_owned()]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_unconfirmed_log_is_neither_published_nor_truncated() {
     let logs = [written(9, &["a"]), written(9, &["a"]), written(9, &["a", "bb"])];
     let mut all = ForeignLogs::new(logs, [9; 3], [true; 3]).await;

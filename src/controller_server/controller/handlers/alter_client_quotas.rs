@@ -14,6 +14,7 @@ use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 /// The maximum number of DNS lookups per request; any further hosts are treated as unknown.
@@ -46,7 +47,7 @@ impl Handle<AlterClientQuotasRequest> for ControllerNode {
             let event = AlterClientQuotas { alterations, unknown_hosts, validate_only: request.validate_only };
             match self.submit(Event::AlterClientQuotas(event)).await {
                 Ok(Reply::AlterClientQuotas(results)) => results,
-                _ => reject(entities, ApiError::code(ErrorCode::NotController)),
+                other => reject(entities, submit_error(context, &other)),
             }
         };
         let entries = results.into_iter().map(|(entity, result)| {

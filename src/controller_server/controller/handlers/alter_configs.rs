@@ -9,12 +9,12 @@ use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use metadata::{ConfigResource, ResourceType};
-use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<IncrementalAlterConfigsRequest> for ControllerNode {
@@ -113,8 +113,8 @@ impl ControllerNode {
         let requested: Vec<ConfigResource> = resources.iter().map(|(resource, _)| resource.clone()).collect();
         let results = match self.submit(event(resources)).await {
             Ok(Reply::AlterConfigs(results)) => results,
-            _ => {
-                let reject = |resource| (resource, Err(ApiError::code(ErrorCode::NotController)));
+            other => {
+                let reject = |resource| (resource, Err(submit_error(context, &other)));
                 requested.into_iter().map(reject).collect()
             }
         };

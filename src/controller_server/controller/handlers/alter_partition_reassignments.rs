@@ -6,11 +6,12 @@ use kafka_protocol::messages::alter_partition_reassignments_response::{
 };
 use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use model::acl::AclOperation;
-use model::{ErrorCode, NodeId, PartitionIndex};
+use model::{NodeId, PartitionIndex};
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<AlterPartitionReassignmentsRequest> for ControllerNode {
@@ -40,7 +41,7 @@ impl Handle<AlterPartitionReassignmentsRequest> for ControllerNode {
             .with_allow_replication_factor_change(allow_replication_factor_change);
         let results = match self.submit(Event::AlterReassignments(event)).await {
             Ok(Reply::AlterReassignments(results)) => results,
-            _ => return response.with_error_code(ErrorCode::NotController.code()).into(),
+            other => return response.with_error_code(submit_error(context, &other).code.code()).into(),
         };
         let results = results.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|(index, result)| {

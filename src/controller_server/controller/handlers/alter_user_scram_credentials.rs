@@ -6,13 +6,13 @@ use bytes::Bytes;
 use controller::{AlterScramCredentials, ApiError, Event, Reply, ScramDeletion, ScramUpsertion};
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
-use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use security::scram::SaltedPassword;
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
@@ -47,7 +47,7 @@ impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
             Err(error) => reject(error),
             Ok(()) => match self.submit(Event::AlterScramCredentials(event)).await {
                 Ok(Reply::AlterScramCredentials(results)) => results,
-                _ => reject(ApiError::code(ErrorCode::NotController)),
+                other => reject(submit_error(context, &other)),
             },
         };
         let results = results.into_iter().map(|(user, result)| {

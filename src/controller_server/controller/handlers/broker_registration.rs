@@ -10,6 +10,7 @@ use requests::FileSlice;
 use requests::text::owned_or_none;
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<BrokerRegistrationRequest> for ControllerNode {
@@ -53,7 +54,7 @@ impl Handle<BrokerRegistrationRequest> for ControllerNode {
                 tracing::warn!(broker = request.broker_id.0, %error, "rejecting the registration of a broker");
                 (error.code, BrokerEpoch(-1))
             }
-            _ => (ErrorCode::NotController, BrokerEpoch(-1)),
+            other => (submit_error(context, &other).code, BrokerEpoch(-1)),
         };
         BrokerRegistrationResponse::default().with_error_code(code.code()).with_broker_epoch(epoch.0).into()
     }

@@ -4,11 +4,12 @@ use controller::{Event, RegisterController, Reply};
 use kafka_protocol::messages::{ControllerRegistrationRequest, ControllerRegistrationResponse};
 use metadata::records::{ControllerEndpoint, ControllerFeature};
 use model::acl::AclOperation;
-use model::{ErrorCode, NodeId, Uuid};
+use model::{NodeId, Uuid};
 use requests::FileSlice;
 use requests::text::text_or_null;
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<ControllerRegistrationRequest> for ControllerNode {
@@ -48,7 +49,7 @@ impl Handle<ControllerRegistrationRequest> for ControllerNode {
             Ok(Reply::RegisterController(Err(error))) => {
                 response.with_error_code(error.code.code()).with_error_message(text_or_null(error.message))
             }
-            _ => response.with_error_code(ErrorCode::NotController.code()),
+            other => response.with_error_code(submit_error(context, &other).code.code()),
         }
         .into()
     }

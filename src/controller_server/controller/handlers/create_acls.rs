@@ -10,7 +10,7 @@ use requests::FileSlice;
 use requests::text::text_or_null;
 use wire::{Context, Handle, HandlerResponse};
 
-use super::no_authorizer;
+use super::{no_authorizer, submit_error};
 use crate::controller::ControllerNode;
 
 impl Handle<CreateAclsRequest> for ControllerNode {
@@ -39,7 +39,7 @@ impl Handle<CreateAclsRequest> for ControllerNode {
                 let mut results = results.into_iter();
                 respond(checked.into_iter().map(|it| it.and_then(|()| results.next().unwrap_or(Ok(()))))).into()
             }
-            _ => all(ApiError::code(ErrorCode::NotController)).into(),
+            other => all(submit_error(context, &other)).into(),
         }
     }
 }

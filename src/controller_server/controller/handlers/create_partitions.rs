@@ -9,6 +9,7 @@ use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<CreatePartitionsRequest> for ControllerNode {
@@ -39,7 +40,7 @@ impl Handle<CreatePartitionsRequest> for ControllerNode {
         let (reply, throttle_time) = self.submit_limited(context, Event::CreatePartitions(event)).await;
         let results = match reply {
             Ok(Reply::CreatePartitions(results)) => results,
-            _ => names.into_iter().map(|name| (name, Err(ApiError::code(ErrorCode::NotController)))).collect(),
+            other => names.into_iter().map(|name| (name, Err(submit_error(context, &other)))).collect(),
         };
         let denied = denied.into_iter().map(|name| (name, Err(ApiError::code(ErrorCode::TopicAuthorizationFailed))));
         let results = denied.chain(results).map(|(name, result)| {

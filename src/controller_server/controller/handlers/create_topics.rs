@@ -12,7 +12,7 @@ use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
-use super::METADATA_TOPIC;
+use super::{METADATA_TOPIC, submit_error};
 use crate::controller::ControllerNode;
 
 impl Handle<CreateTopicsRequest> for ControllerNode {
@@ -47,8 +47,8 @@ impl Handle<CreateTopicsRequest> for ControllerNode {
             Ok(Reply::CreateTopics(Err(error))) => {
                 names.into_iter().map(|name| to_response(name.to_string(), Err(error.clone()))).collect()
             }
-            _ => {
-                let error = ApiError::code(ErrorCode::NotController);
+            other => {
+                let error = submit_error(context, &other);
                 names.into_iter().map(|name| to_response(name.to_string(), Err(error.clone()))).collect()
             }
         };

@@ -11,6 +11,7 @@ use requests::text::text;
 use requests::{FileSlice, may_request_tokens};
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<CreateDelegationTokenRequest> for ControllerNode {
@@ -59,7 +60,7 @@ impl Handle<CreateDelegationTokenRequest> for ControllerNode {
                 let event = CreateDelegationToken { token_id, owner, requester, renewers, max_lifetime_ms };
                 match self.submit(Event::CreateDelegationToken(event)).await {
                     Ok(Reply::DelegationToken(result)) => result,
-                    _ => Err(ErrorCode::NotController),
+                    other => Err(submit_error(context, &other).code),
                 }
             }
             error => Err(error),
@@ -126,7 +127,7 @@ impl ControllerNode {
         match self.submit(event(ChangeDelegationToken { token_id, requester, period_ms })).await {
             Ok(Reply::DelegationTokenExpiration(Ok(time))) => (ErrorCode::None, time.0),
             Ok(Reply::DelegationTokenExpiration(Err(error))) => (error, 0),
-            _ => (ErrorCode::NotController, 0),
+            other => (submit_error(context, &other).code, 0),
         }
     }
 }

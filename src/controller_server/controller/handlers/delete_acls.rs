@@ -4,13 +4,12 @@ use controller::{ApiError, Event, Reply};
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
 use kafka_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
-use model::ErrorCode;
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType};
 use requests::FileSlice;
 use requests::text::{owned_or_none, text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
-use super::no_authorizer;
+use super::{no_authorizer, submit_error};
 use crate::controller::ControllerNode;
 
 impl Handle<DeleteAclsRequest> for ControllerNode {
@@ -40,7 +39,7 @@ impl Handle<DeleteAclsRequest> for ControllerNode {
                 DeleteAclsResponse::default().with_filter_results(results.collect())
             }
             Ok(Reply::DeleteAcls(Err(error))) => reject(error),
-            _ => reject(ApiError::code(ErrorCode::NotController)),
+            other => reject(submit_error(context, &other)),
         }
         .into()
     }

@@ -12,6 +12,7 @@ use requests::FileSlice;
 use requests::text::text_or_null;
 use wire::{Context, Handle, HandlerResponse};
 
+use super::{not_controller, submit_error};
 use crate::controller::ControllerNode;
 
 impl Handle<DeleteTopicsRequest> for ControllerNode {
@@ -50,7 +51,7 @@ impl Handle<DeleteTopicsRequest> for ControllerNode {
             results.extend(match reply {
                 Ok(Reply::DeleteTopics(Ok(deleted))) => deleted,
                 Ok(Reply::DeleteTopics(Err(error))) => reject_all(topics, error),
-                _ => reject_all(topics, ApiError::code(ErrorCode::NotController)),
+                other => reject_all(topics, submit_error(context, &other)),
             });
             results
         };
@@ -70,13 +71,17 @@ impl Handle<DeleteTopicsRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Returns the topics to pass to the controller, and authorization errors for the rest. An error includes the
-    /// topic's name only if the client may describe the topic, or sent the name itself.
+    /// Returns the topics to pass to the controller, and errors for the rest. An error includes the topic's name only
+    /// if the client may describe the topic, or sent the name itself.
+    ///
+    /// Unknown topics are rejected here: the controller also sees topics whose creation is still uncommitted, and
+    /// would delete them without authorization.
     fn deletable_topics(&self, context: &Context, topics: Vec<TopicRef>) -> (Vec<TopicRef>, Vec<DeleteTopicResult>) {
         let rights = self.authorization(context);
         if rights.cluster_or_resource(AclOperation::Delete) {
             return (topics, Vec::new());
         }
+        let is_active = self.is_active();
         let (image, mut denied) = (self.image(), Vec::new());
         let mut seen = BTreeSet::new();
         let duplicates: BTreeSet<TopicRef> = topics.iter().filter(|topic| !seen.insert(*topic)).cloned().collect();
@@ -84,16 +89,28 @@ impl ControllerNode {
             let error = ApiError::new(ErrorCode::TopicAuthorizationFailed, "Topic authorization failed.");
             DeleteTopicResult { name, id, result: Err(error) }
         };
+        let unknown = |topic: &TopicRef| {
+            // The image of an inactive controller may be stale.
+            let error = if is_active { topic.unknown_error() } else { not_controller(context) };
+            DeleteTopicResult { name: topic.name.clone(), id: topic.id, result: Err(error) }
+        };
         let is_deletable = |topic: &TopicRef| {
             // Skip authorization for duplicate and invalid entries: the controller rejects them.
             if duplicates.contains(topic) || topic.name.is_some() != topic.id.is_zero() {
                 return true;
             }
             let known = image.topic_by_id(topic.id).map(|topic| topic.name.to_string());
-            let Some(name) = topic.name.clone().or(known) else { return true };
+            let Some(name) = topic.name.clone().or(known) else {
+                denied.push(unknown(topic));
+                return false;
+            };
             let is_described = rights.topic(AclOperation::Describe, &name);
             let exists = topic.name.is_none() || image.topic(&name).is_some();
-            if is_described && (!exists || rights.topic(AclOperation::Delete, &name)) {
+            if is_described && !exists {
+                denied.push(unknown(topic));
+                return false;
+            }
+            if is_described && rights.topic(AclOperation::Delete, &name) {
                 return true;
             }
             denied.push(reject((is_described || topic.name.is_some()).then_some(name), topic.id));

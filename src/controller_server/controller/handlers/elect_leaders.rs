@@ -9,6 +9,7 @@ use requests::FileSlice;
 use requests::text::{text, text_or_null};
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<ElectLeadersRequest> for ControllerNode {
@@ -18,7 +19,7 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
         request: ElectLeadersRequest,
     ) -> HandlerResponse<ElectLeadersResponse, FileSlice> {
         if let Err(error) = self.authorization(context).check_cluster(AclOperation::Alter) {
-            return reject(request, &error).into();
+            return reject(context, request, &error).into();
         }
         let kind = match request.election_type {
             0 => ElectionKind::Preferred,
@@ -26,17 +27,17 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
             other => {
                 let error = ApiError::new(ErrorCode::InvalidRequest, format!("Unknown election type {other}"));
                 let is_empty = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
-                let response = reject(request, &error);
+                let response = reject(context, request, &error);
                 return if is_empty { response.with_error_code(0) } else { response }.into();
             }
         };
-        let partitions = request.topic_partitions.map(|topics| {
+        let partitions = request.topic_partitions.clone().map(|topics| {
             let indexes = |indexes: Vec<i32>| indexes.into_iter().map(PartitionIndex).collect();
             topics.into_iter().map(|topic| (topic.topic.to_string(), indexes(topic.partitions))).collect()
         });
         let results = match self.submit(Event::ElectLeaders(ElectLeaders { kind, partitions })).await {
             Ok(Reply::ElectLeaders(results)) => results,
-            _ => return ElectLeadersResponse::default().with_error_code(ErrorCode::NotController.code()).into(),
+            other => return reject(context, request, &submit_error(context, &other)).into(),
         };
         let results = results.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|(index, result)| {
@@ -57,7 +58,7 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
 }
 
 /// The response with one error for all partitions.
-fn reject(request: ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
+fn reject(context: &Context, request: ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
     let (code, message) = (error.code.code(), text_or_null(error.message.clone()));
     let results = request.topic_partitions.unwrap_or_default().into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().map(|index| {
@@ -66,5 +67,6 @@ fn reject(request: ElectLeadersRequest, error: &ApiError) -> ElectLeadersRespons
         });
         ReplicaElectionResult::default().with_topic(topic.topic).with_partition_result(partitions.collect())
     });
-    ElectLeadersResponse::default().with_error_code(code).with_replica_election_results(results.collect())
+    let response = ElectLeadersResponse::default().with_replica_election_results(results.collect());
+    if context.has_election_error() { response.with_error_code(code) } else { response }
 }

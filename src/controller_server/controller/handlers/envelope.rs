@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{EnvelopeRequest, EnvelopeResponse};
@@ -56,8 +57,12 @@ impl ControllerNode {
 
     async fn handle_forwarded(&self, context: &Context, request: EnvelopeRequest) -> Result<Bytes, ErrorCode> {
         let (context, body) = open(context, request)?;
+        let got_not_controller = context.session().got_not_controller.clone();
         let mut outcome = self.dispatch(context, body).await.map_err(|_| ErrorCode::InvalidRequest)?;
         loop {
+            if got_not_controller.load(Ordering::Relaxed) {
+                return Err(ErrorCode::NotController);
+            }
             match outcome {
                 // Do not throttle the broker's connection: the forwarding broker throttles the client itself.
                 EncodedResponse::Ready(chunks) | EncodedResponse::Throttled(chunks, _) => {

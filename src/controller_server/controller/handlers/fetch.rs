@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use host::clock::Instant;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{
@@ -42,7 +43,8 @@ impl Handle<FetchRequest> for ControllerNode {
             return response.with_error_code(ErrorCode::InvalidRequest.code()).into();
         };
         let reader = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
-        let max_bytes = request.max_bytes.min(partition.partition_max_bytes).max(0) as usize;
+        // Ignore `partition_max_bytes`: Apache Kafka's observers leave it at 0.
+        let max_bytes = request.max_bytes.max(0) as usize;
         let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into()).min(MAX_WAIT);
         let deadline = host::clock::monotonic().plus(wait);
         HandlerResponse::from_future(async move {
@@ -92,6 +94,16 @@ impl ControllerNode {
             }
             if partition.current_leader_epoch >= 0 && partition.current_leader_epoch < now.epoch.0 {
                 return reject(ErrorCode::FencedLeaderEpoch);
+            }
+            // A new leader may not have applied all committed records yet, so an observer that already has them would
+            // appear to diverge. Park the fetch: an error would make the observer back off.
+            if !now.active {
+                if host::task::timeout_at(deadline, status.changed()).await.is_ok_and(|changed| changed.is_ok()) {
+                    continue;
+                }
+                let (fetched, unknown) = (Fetched::Batches(Bytes::new()), Offset(-1));
+                let empty = MetadataFetch { fetched, log_start: unknown, high_watermark: unknown };
+                return (with_fetched(response, empty), now.leader);
             }
             let read = host::task::blocking(move || quorum.fetch(from, epoch, max_bytes)).await;
             let fetch = match read {

@@ -5,12 +5,13 @@ use kafka_protocol::messages::list_partition_reassignments_response::{
 };
 use kafka_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 use metadata::{Partition, Topic};
+use model::PartitionIndex;
 use model::acl::AclOperation;
-use model::{ErrorCode, PartitionIndex};
 use requests::FileSlice;
 use requests::text::{ids, text_or_null, topic_name};
 use wire::{Context, Handle, HandlerResponse};
 
+use super::not_controller;
 use crate::controller::ControllerNode;
 
 impl Handle<ListPartitionReassignmentsRequest> for ControllerNode {
@@ -34,7 +35,7 @@ impl Handle<ListPartitionReassignmentsRequest> for ControllerNode {
                 .into();
         }
         if !self.is_active() {
-            let error = ErrorCode::NotController.code();
+            let error = not_controller(context).code.code();
             return ListPartitionReassignmentsResponse::default()
                 .with_error_code(error)
                 .with_error_message(None)

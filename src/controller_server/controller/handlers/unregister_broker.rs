@@ -2,12 +2,13 @@
 
 use controller::{Event, Reply};
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use model::NodeId;
 use model::acl::AclOperation;
-use model::{ErrorCode, NodeId};
 use requests::FileSlice;
 use requests::text::text_or_null;
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<UnregisterBrokerRequest> for ControllerNode {
@@ -28,7 +29,7 @@ impl Handle<UnregisterBrokerRequest> for ControllerNode {
             Ok(Reply::UnregisterBroker(Err(error))) => {
                 response.with_error_code(error.code.code()).with_error_message(text_or_null(error.message))
             }
-            _ => response.with_error_code(ErrorCode::NotController.code()),
+            other => response.with_error_code(submit_error(context, &other).code.code()),
         }
         .into()
     }

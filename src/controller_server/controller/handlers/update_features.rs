@@ -1,15 +1,15 @@
 //! UpdateFeatures 0 to 2: upgrades or downgrades finalized features (KIP-584, KIP-778).
 
-use controller::{ApiError, Event, FeatureUpdate, Reply, UpdateFeatures, UpgradeType};
+use controller::{Event, FeatureUpdate, Reply, UpdateFeatures, UpgradeType};
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use kafka_protocol::protocol::StrBytes;
-use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
 use requests::text::text_or_null;
 use wire::{Context, Handle, HandlerResponse};
 
+use super::submit_error;
 use crate::controller::ControllerNode;
 
 impl Handle<UpdateFeaturesRequest> for ControllerNode {
@@ -43,7 +43,7 @@ impl Handle<UpdateFeaturesRequest> for ControllerNode {
         let response = UpdateFeaturesResponse::default().with_error_message(None);
         let result = match self.submit(Event::UpdateFeatures(event)).await {
             Ok(Reply::UpdateFeatures(result)) => result,
-            _ => Err(ApiError::code(ErrorCode::NotController)),
+            other => Err(submit_error(context, &other)),
         };
         match result {
             Err(error) => response.with_error_code(error.code.code()).with_error_message(text_or_null(error.message)),

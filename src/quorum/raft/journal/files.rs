@@ -17,7 +17,7 @@ use crate::raft::{Entry, entry};
 const PREFIX: &str = "raft-entries-";
 /// Size of a chunk's header: length and checksum.
 const HEADER: usize = 8;
-/// Maximum size of a chunk; a longer one on disk is damaged. The limit is high because an atomic batch cannot be split.
+/// Maximum size of a chunk; a longer one on disk is damaged. The limit is high because an entry cannot be split.
 const MAX_CHUNK: usize = 1 << 30;
 
 const APPENDED: u8 = 1;
