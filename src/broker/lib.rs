@@ -305,8 +305,9 @@ impl Running {
         self.directories.clone()
     }
 
-    /// Waits until the node cannot continue, and returns the reason: the metadata log or all log directories failed, or
-    /// an essential task panicked. Exit the process then, so that its supervisor and the cluster react.
+    /// Waits until the node cannot continue, and returns the reason: the metadata log or all log directories failed, a
+    /// failed directory could not be reported, or an essential task panicked. Exit the process then, so that its
+    /// supervisor and the cluster react.
     pub fn failed(&self) -> NodeFuture<'_, String> {
         Box::pin(self.until_failed())
     }
@@ -318,12 +319,19 @@ impl Running {
                 Metadata::Observer(observer) => observer.failed().await,
             }
         };
+        let lifecycle = async {
+            match &self.broker {
+                Some(broker) => broker.node.lifecycle.failed().await,
+                None => std::future::pending().await,
+            }
+        };
         // Biased to report the root cause: a failed disk or a panic also stops the quorum.
         tokio::select! {
             biased;
             reason = directories::failed(&self.config, &self.logs) => reason,
             reason = self.tasks.failed() => reason.to_owned(),
             reason = metadata => format!("the metadata can no longer be written: {reason}"),
+            reason = lifecycle => reason,
             reason = server_failed(self.broker.as_ref().map(|broker| &broker.server)) => reason,
             reason = server_failed(self.controller.as_ref().map(|controller| &controller.server)) => reason,
         }

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use controller_server::ControllerChannel;
+use host::clock::Instant;
 use host::task::JoinHandle;
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, BrokerRegistrationRequest};
@@ -51,6 +52,8 @@ pub struct BrokerLifecycle {
     ready: AtomicBool,
     stopping: AtomicBool,
     response: watch::Sender<Option<HeartbeatResponse>>,
+    /// True once a failed log directory could not be reported within `log.dir.failure.timeout.ms`.
+    report_timed_out: watch::Sender<bool>,
 }
 
 /// The broker's state in a BrokerHeartbeat response.
@@ -65,7 +68,13 @@ pub struct HeartbeatResponse {
 impl Default for BrokerLifecycle {
     fn default() -> Self {
         let response = watch::Sender::new(None);
-        Self { due: Notify::new(), ready: AtomicBool::new(false), stopping: AtomicBool::new(false), response }
+        Self {
+            due: Notify::new(),
+            ready: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
+            response,
+            report_timed_out: watch::Sender::new(false),
+        }
     }
 }
 
@@ -78,6 +87,14 @@ impl BrokerLifecycle {
     /// Returns true while the broker wants to serve clients: its logs are loaded, and it is not shutting down.
     pub fn is_running(&self) -> bool {
         self.ready.load(Ordering::Acquire) && !self.stopping.load(Ordering::Acquire)
+    }
+
+    /// Waits until a failed log directory could not be reported in time, and returns the reason to stop the node. The
+    /// partitions in that directory then get new leaders when the broker is fenced (KIP-858).
+    pub async fn failed(&self) -> String {
+        let mut timed_out = self.report_timed_out.subscribe();
+        let _ = timed_out.wait_for(|timed_out| *timed_out).await;
+        "a failed log directory could not be reported to the controller within log.dir.failure.timeout.ms".to_owned()
     }
 
     /// Requests to be unfenced, and returns when the controller agrees. Call it when all logs are loaded.
@@ -149,9 +166,13 @@ impl HeartbeatSender {
     /// Starts the task. The broker must have registered.
     pub fn start(node: &Arc<Node>) -> Self {
         let weak = Arc::downgrade(node);
+        // Directories stay offline until a restart, so their number shows whether another one has failed.
+        let mut reported_offline = node.logs.offline_dirs().len();
         let task = node.tasks.spawn("heartbeats", async move {
             let mut has_warned = false;
+            let mut unreported_since: Option<Instant> = None;
             while let Some(node) = weak.upgrade() {
+                let (offline, sent_at) = (node.logs.offline_dirs().len(), host::clock::monotonic());
                 let interval = Duration::from_millis(node.config().kraft.broker_heartbeat_interval_ms.max(1) as u64);
                 let heartbeat = node.lifecycle.heartbeat(&node.controllers, interval, || node.heartbeat_report());
                 let result = host::task::timeout(interval.max(Duration::from_secs(1)), heartbeat).await;
@@ -162,6 +183,7 @@ impl HeartbeatSender {
                             info!("the controller accepts heartbeats of this broker again");
                         }
                         has_warned = false;
+                        (reported_offline, unreported_since) = (offline, None);
                         next
                     }
                     Err(error) => {
@@ -169,6 +191,12 @@ impl HeartbeatSender {
                             warn!(%error, "a heartbeat to the controller failed; it is retried");
                         }
                         has_warned = true;
+                        let timeout_ms = node.config().logs.dir_failure_timeout_ms.unsigned_abs();
+                        if offline > reported_offline
+                            && unreported_since.get_or_insert(sent_at).elapsed_ms() >= timeout_ms
+                        {
+                            node.lifecycle.report_timed_out.send_replace(true);
+                        }
                         node.controllers.pause().await;
                         RETRY_INTERVAL
                     }

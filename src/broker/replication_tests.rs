@@ -4,6 +4,7 @@
 mod alter_log_dirs;
 mod damage;
 mod delete_records;
+mod describe;
 mod follower_fetching;
 mod housekeeping;
 mod isr;

@@ -6,7 +6,7 @@ use metadata::{Image, MetadataVersion, Partition, Topic};
 use model::{ErrorCode, NodeId, PartitionIndex, TopicId};
 
 use crate::brokers::check_epoch;
-use crate::partition_change::{BrokerChange, PartitionChange, has_online_dir};
+use crate::partition_change::{BrokerChange, PartitionChange};
 use crate::{ApiError, AssignReplicas, Controller, Decision, Reply};
 
 impl Controller {
@@ -29,7 +29,7 @@ impl Controller {
                 let moved = Some((request.broker, directory));
                 let change = PartitionChange { moved, ..PartitionChange::new(image, partition, min_isr) };
                 records.extend(change.record(topic_id, index).map(metadata::Record::from));
-                if !has_online_dir(image, request.broker, directory) {
+                if !image.has_online_dir(request.broker, directory) {
                     lost.insert((topic_id, index));
                 }
             }));

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, MetadataVersion, Partition};
-use model::{DirectoryId, NodeId, PartitionIndex, TopicId, Uuid};
+use model::{DirectoryId, NodeId, PartitionIndex, TopicId};
 
 use crate::placement::default_directory;
 use crate::reassignment::completed;
@@ -200,7 +200,7 @@ impl<'a> PartitionChange<'a> {
             _ => self.image.is_active(broker),
         };
         // A replica in a failed directory may lead if this change moves it to an online directory.
-        let is_moved = |(id, directory)| id == broker && has_online_dir(self.image, broker, directory);
+        let is_moved = |(id, directory)| id == broker && self.image.has_online_dir(broker, directory);
         alive && (is_replica_online(self.image, self.partition, broker) || self.moved.is_some_and(is_moved))
     }
 
@@ -256,18 +256,7 @@ fn update_last_known_leader(record: &mut PartitionChangeRecord, old: &Partition)
 
 /// Returns whether the broker's replica is in an online log directory, as far as is known.
 pub(crate) fn is_replica_online(image: &Image, partition: &Partition, id: NodeId) -> bool {
-    partition.directory(id).is_some_and(|directory| has_online_dir(image, id, directory))
-}
-
-/// Returns whether a log directory is online on a broker (`BrokerRegistration.hasOnlineDir`). The placeholders for
-/// unassigned and migrating directories count as online.
-pub(crate) fn has_online_dir(image: &Image, id: NodeId, directory: DirectoryId) -> bool {
-    let Some(broker) = image.brokers.get(&id) else { return false };
-    match directory {
-        Uuid::UNASSIGNED_DIR | Uuid::MIGRATING_DIR => true,
-        Uuid::LOST_DIR => false,
-        directory => broker.log_dirs.is_empty() || broker.log_dirs.contains(&directory),
-    }
+    partition.directory(id).is_some_and(|directory| image.has_online_dir(id, directory))
 }
 
 fn contains_all(all: &[NodeId], some: &[NodeId]) -> bool {

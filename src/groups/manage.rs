@@ -1,7 +1,5 @@
 //! Administrative requests: DescribeGroups, ListGroups, DeleteGroups.
 
-use std::collections::BTreeSet;
-
 use model::ErrorCode;
 
 use crate::classic::GroupState;
@@ -43,8 +41,7 @@ impl Groups {
 
     /// Handles ListGroups. Unknown states and types in the filters match no group.
     pub(crate) fn list(&self, state: &State, request: &ListGroups) -> Vec<ListedGroup> {
-        let states: BTreeSet<String> = request.states.iter().map(|it| it.to_lowercase().trim().to_owned()).collect();
-        let types: BTreeSet<String> = request.types.iter().map(|it| it.to_lowercase()).collect();
+        let ListGroups { states, types } = request;
         let wanted = |group: &ListedGroup| {
             (states.is_empty() || states.contains(&group.state.to_lowercase()))
                 && (types.is_empty() || types.contains(group.group_type))

@@ -3,7 +3,9 @@
 //!
 //! Strings and bytes are kept as long as the member exists, so they should not be slices of larger buffers.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -229,10 +231,20 @@ pub struct DescribeGroup {
 /// ListGroups for the groups of this partition.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListGroups {
-    /// Return only groups in these states, ignoring case; all if empty.
-    pub states: Vec<String>,
-    /// Return only groups of these types, ignoring case; all if empty (KIP-848).
-    pub types: Vec<String>,
+    /// Return only groups in these states, in lower case; all if empty.
+    pub(crate) states: Arc<BTreeSet<String>>,
+    /// Return only groups of these types, in lower case; all if empty (KIP-848).
+    pub(crate) types: Arc<BTreeSet<String>>,
+}
+
+impl ListGroups {
+    /// Creates a request whose filters ignore case. Its clones, one for each coordinator, share the filters.
+    pub fn new<S: Deref<Target = str>>(states: &[S], types: &[S]) -> Self {
+        Self {
+            states: Arc::new(states.iter().map(|it| it.trim().to_lowercase()).collect()),
+            types: Arc::new(types.iter().map(|it| it.to_lowercase()).collect()),
+        }
+    }
 }
 
 /// OffsetCommit for one group.

@@ -55,6 +55,9 @@ fn is_long(api: ApiKey, entries: usize) -> bool {
         | ApiKey::DescribeLogDirs
         | ApiKey::DescribeProducers
         | ApiKey::DescribeTopicPartitions
+        | ApiKey::DescribeTransactions
+        // Compiles a regular expression.
+        | ApiKey::ListTransactions
         // Searches batches for a timestamp, and decompresses them.
         | ApiKey::ListOffsets => true,
         _ => entries > LONG_REQUEST_ENTRIES,

@@ -1,4 +1,4 @@
-//! Committed offsets on a running broker: deleted topics, and followers that do not replicate.
+//! Group coordinators on a running broker: loading, deleted topics, and followers that do not replicate.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use groups::{CommitPartition, CommitTopic, FetchTopic, OffsetCommit, OffsetFetch
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, OffsetFetchRequest};
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, OffsetFetchRequest, SyncGroupRequest};
 use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, Uuid};
 use replication::leader::PartitionLeadership;
@@ -100,5 +100,25 @@ async fn a_fetch_that_waits_too_long_for_a_commit_returns_an_error_that_all_cons
     let request = OffsetFetchRequest::default().with_groups(vec![group.with_topics(None)]).with_require_stable(true);
     let response = send(address, 9, wire::committed_offsets::OffsetFetch(request)).await;
     assert_eq!(response.groups[0].error_code, ErrorCode::NotCoordinator.code());
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sync_group_makes_a_member_rejoin_while_the_coordinator_loads() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[]).await;
+    let (node, address) = (node(&running).clone(), running.addresses()[0]);
+    create_topics(address).await;
+    // Restart the coordinator on a runtime that never runs, so that it stays in the loading phase.
+    let idle = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    {
+        let (_entered, published) = (idle.enter(), node.published());
+        node.groups.resign();
+        node.groups.on_metadata(&node, &published.image, &published.image, None);
+    }
+    let request = SyncGroupRequest::default().with_group_id(StrBytes::from_static_str(GROUP).into());
+    let response = send(address, 3, request).await;
+    idle.shutdown_background();
+    assert_eq!(response.error_code, ErrorCode::RebalanceInProgress.code());
     running.stop().await.unwrap();
 }

@@ -20,10 +20,10 @@ impl Handle<DescribeLogDirs> for Node {
             let body = DescribeLogDirsResponse::default().with_error_code(error);
             return Response { body, cordoned: Vec::new() }.into();
         }
-        let requested: Option<BTreeSet<(String, i32)>> = request.0.topics.map(|topics| {
-            let pairs = topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic.to_string(), *p)));
-            pairs.collect()
-        });
+        let mut requested: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+        for topic in request.0.topics.iter().flatten() {
+            requested.entry(topic.topic.as_str()).or_default().extend(&topic.partitions);
+        }
         let mut results = Vec::new();
         let mut cordoned = Vec::new();
         for dir in self.logs.describe() {
@@ -35,8 +35,9 @@ impl Handle<DescribeLogDirs> for Node {
             }
             let mut topics: BTreeMap<TopicName, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
             for log in &dir.logs {
-                let key = (log.id.topic.to_string(), log.id.partition.0);
-                if requested.as_ref().is_some_and(|requested| !requested.contains(&key)) {
+                let partitions = requested.get(log.id.topic.as_str());
+                let is_requested = partitions.is_some_and(|it| it.contains(&log.id.partition.0));
+                if request.0.topics.is_some() && !is_requested {
                     continue;
                 }
                 topics.entry(log.id.topic.clone()).or_default().push(

@@ -1,4 +1,4 @@
-//! DescribeProducers 0: the active producers of partitions (KIP-664).
+//! DescribeProducers 0: the active producers of partitions, on leaders and followers (KIP-664).
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,8 @@ impl Handle<DescribeProducersRequest> for Node {
         let wants_producers = own_fields::is_requested::<TopicProducers>(&request.unknown_tagged_fields);
         let rights = self.authorization(context);
         for topic in request.topics {
-            let is_authorized = TopicName::check(&topic.name).is_err() || rights.topic(AclOperation::Read, &topic.name);
+            let name_check = TopicName::check(&topic.name);
+            let is_authorized = name_check.is_err() || rights.topic(AclOperation::Read, &topic.name);
             // Apache Kafka repeats duplicate partitions in the response. Long requests are deduplicated here, because a
             // partition may have many producers.
             let (is_short, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
@@ -37,16 +38,18 @@ impl Handle<DescribeProducersRequest> for Node {
                     let code = ErrorCode::PolicyViolation.code();
                     return response.with_error_code(code).with_error_message(Some(text(TOO_LARGE)));
                 }
-                if let Err(error) = TopicName::check(&topic.name) {
+                if let Err(error) = &name_check {
                     let code = ErrorCode::InvalidTopicException.code();
-                    return response.with_error_code(code).with_error_message(Some(text(error.to_string())));
+                    // The message quotes the name, which may be too long to repeat for many partitions.
+                    let message = is_short.then(|| text(error.to_string()));
+                    return response.with_error_code(code).with_error_message(message);
                 }
                 if !is_authorized {
                     let message = text("Topic authorization failed.");
                     let response = response.with_error_code(ErrorCode::TopicAuthorizationFailed.code());
                     return response.with_error_message(Some(message));
                 }
-                match self.led_partition_by_name(&topic.name, PartitionIndex(*index)) {
+                match self.replica_by_name(&topic.name, PartitionIndex(*index)) {
                     Ok(partition) => {
                         metrics = Some(partition.metrics.clone());
                         let producers = partition.log().active_producers().into_iter().map(|producer| {

@@ -29,7 +29,6 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
         } else {
             request.topics.iter().map(|topic| TopicName::from(topic.name.to_string())).collect()
         };
-        let mut first_partition = 0;
         if let Some(cursor) = &request.cursor {
             let start = TopicName::from(cursor.topic_name.to_string());
             // The cursor must point to one of the requested topics.
@@ -37,10 +36,6 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
                 return reject(&request, ErrorCode::InvalidRequest).into();
             }
             names = names.split_off(&start);
-            // If the cursor's topic was deleted, the page starts at the next one.
-            if names.first() == Some(&start) {
-                first_partition = cursor.partition_index;
-            }
         }
         let (rights, mut denied) = (self.authorization(context), Vec::new());
         names.retain(|name| {
@@ -75,6 +70,8 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
                 .with_topic_id(topic.id.0)
                 .with_is_internal(name.is_internal())
                 .with_topic_authorized_operations(operations(&name));
+            let start = request.cursor.as_ref().filter(|start| start.topic_name.as_str() == name.as_str());
+            let first_partition = start.map_or(0, |start| start.partition_index);
             for (index, partition) in topic.partitions.iter().skip_while(|(index, _)| index.0 < first_partition) {
                 if remaining == 0 {
                     response.next_cursor = Some(cursor(index.0));
@@ -83,7 +80,6 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
                 remaining -= 1;
                 described_topic.partitions.push(describe(image, partition, context).with_partition_index(index.0));
             }
-            first_partition = 0;
             response.topics.push(described_topic);
             if response.next_cursor.is_some() {
                 break;
@@ -95,7 +91,7 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
 }
 
 fn describe(image: &Image, partition: &Partition, context: &Context) -> DescribeTopicPartitionsResponsePartition {
-    let offline = partition.replicas.iter().filter(|replica| !is_online(image, partition, **replica));
+    let offline = partition.replicas.iter().filter(|replica| !is_online(image, partition, **replica, context));
     let is_reachable = is_reachable(image, partition.leader, context);
     // A partition without a leader has no error, unlike in Metadata (`KRaftMetadataCache`).
     DescribeTopicPartitionsResponsePartition::default()

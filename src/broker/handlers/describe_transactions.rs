@@ -11,6 +11,7 @@ use transactions::{Request, Response, Transaction};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::coordinators::coordinator_result;
+use crate::list_response::ListResponse;
 use crate::node::{FileSlice, Node};
 use crate::text::{text, topic_name};
 
@@ -29,18 +30,19 @@ impl Handle<DescribeTransactionsRequest> for Node {
             (id, pending)
         };
         let pending: Vec<_> = request.transactional_ids.into_iter().map(send).collect();
+        let mut list = ListResponse::new::<DescribeTransactionsResponse>(context, pending.len());
         HandlerResponse::from_future(async move {
-            let mut states = Vec::with_capacity(pending.len());
             for (id, pending) in pending {
                 let state = match coordinator_result(pending).await {
+                    Ok(_) if list.is_full() => failed(ErrorCode::PolicyViolation),
                     Ok(Response::Describe(Some(transaction))) => describe(&transaction, &rights),
                     Ok(Response::Describe(None)) => failed(ErrorCode::TransactionalIdNotFound),
                     Ok(_) => failed(ErrorCode::UnknownServerError),
                     Err(error) => failed(error),
                 };
-                states.push(state.with_transactional_id(id));
+                list.push(&state.with_transactional_id(id)).await;
             }
-            DescribeTransactionsResponse::default().with_transaction_states(states).into()
+            list.finish()
         })
         .await
     }

@@ -41,16 +41,18 @@ fn replica_of(request: &FetchRequest) -> i32 {
 }
 
 fn session_request(context: &Context, request: FetchRequest, follower: i32) -> fetch_sessions::SessionRequest {
-    let key = |name: &str, id: uuid::Uuid, partition: i32| {
+    // Returns a function that makes the keys of one topic. They share its name, which may be long.
+    let keys_of = |name: &str, id: uuid::Uuid| {
         let topic = match context.topics_by_id() {
             true => TopicKey::Id(TopicId::from(id)),
             false => TopicKey::Name(TopicName::from(name)),
         };
-        PartitionKey { topic, partition: PartitionIndex(partition) }
+        move |partition: i32| PartitionKey { topic: topic.clone(), partition: PartitionIndex(partition) }
     };
     let some_epoch = |epoch: i32| (epoch >= 0).then_some(LeaderEpoch(epoch));
     let mut partitions = Vec::new();
     for topic in &request.topics {
+        let key = keys_of(&topic.topic, topic.topic_id);
         partitions.extend(topic.partitions.iter().map(|requested| {
             let partition = fetch_sessions::SessionPartition {
                 fetch_offset: Offset(requested.fetch_offset),
@@ -59,11 +61,12 @@ fn session_request(context: &Context, request: FetchRequest, follower: i32) -> f
                 last_fetched_epoch: some_epoch(requested.last_fetched_epoch),
                 log_start_offset: Offset(requested.log_start_offset),
             };
-            (key(&topic.topic, topic.topic_id, requested.partition), partition)
+            (key(requested.partition), partition)
         }));
     }
     let forgotten = request.forgotten_topics_data.iter();
-    let forgotten = forgotten.flat_map(|topic| topic.partitions.iter().map(|p| key(&topic.topic, topic.topic_id, *p)));
+    let forgotten =
+        forgotten.flat_map(|topic| topic.partitions.iter().copied().map(keys_of(&topic.topic, topic.topic_id)));
     fetch_sessions::SessionRequest {
         session_id: request.session_id,
         epoch: request.session_epoch,
@@ -302,5 +305,30 @@ fn status_of(partition: &fetch::Partition<FileSlice>) -> PartitionStatus {
         error: partition.error.unwrap_or(ErrorCode::None),
         preferred_replica: partition.preferred_read_replica != NodeId::NONE,
         diverging: partition.diverging.is_some(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::{ApiKey, fetch_request};
+    use wire::client::ClientRequest;
+
+    use super::*;
+
+    #[test]
+    fn the_partitions_of_a_topic_share_its_name() {
+        let config = config::NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let api = wire::Api { key: ApiKey::Fetch, min: 12, max: 12, shape: FetchRequest::RESPONSE_SHAPE };
+        let context = Context::own(api, requests::own_requests::own_session(&config.listeners, "PLAINTEXT"));
+        let topic = fetch_request::FetchTopic::default().with_partitions(vec![Default::default(); 2]);
+        let forgotten = fetch_request::ForgottenTopic::default().with_partitions(vec![0, 1]);
+        let request = FetchRequest::default().with_topics(vec![topic]).with_forgotten_topics_data(vec![forgotten]);
+        let request = session_request(&context, request, -1);
+        let address = |key: &PartitionKey| match &key.topic {
+            TopicKey::Name(name) => name.as_str().as_ptr(),
+            TopicKey::Id(_) => panic!("version 12 has no topic ids"),
+        };
+        assert_eq!(address(&request.partitions[0].0), address(&request.partitions[1].0));
+        assert_eq!(address(&request.forgotten[0]), address(&request.forgotten[1]));
     }
 }

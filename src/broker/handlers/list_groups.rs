@@ -21,11 +21,8 @@ impl Handle<ListGroupsRequest> for Node {
         let sees_all = rights.cluster_or_resource(AclOperation::Describe);
         let is_visible =
             move |it: &GroupListing| sees_all || rights.lists(AclOperation::Describe, ResourceType::Group, &it.group);
-        let request_to_groups = Request::ListGroups(groups::ListGroups {
-            states: request.states_filter.iter().map(ToString::to_string).collect(),
-            types: request.types_filter.iter().map(ToString::to_string).collect(),
-        });
-        let pending = self.send_to_all_groups(&request_to_groups);
+        let filters = groups::ListGroups::new(&request.states_filter, &request.types_filter);
+        let pending = self.send_to_all_groups(&Request::ListGroups(filters));
         HandlerResponse::from_future(async move {
             let mut response = ListGroupsResponse::default();
             for pending in pending {

@@ -31,6 +31,13 @@ const STATES: [&str; 8] = [
 /// The maximum size of a compiled regular expression, in bytes.
 const REGEX_SIZE_LIMIT: usize = 1 << 20;
 
+/// The syntax that starts a potentially large character class, or combines two. Each class may take kilobytes, and
+/// milliseconds if case is ignored, before [`REGEX_SIZE_LIMIT`] is checked.
+const CLASS_SYNTAX: [&str; 8] = ["[", r"\p", r"\P", r"\w", r"\W", "&&", "--", "~~"];
+
+/// The maximum number of occurrences of [`CLASS_SYNTAX`] in a regular expression.
+const MAX_CLASSES: usize = 100;
+
 impl Handle<ListTransactionsRequest> for Node {
     async fn handle(
         &self,
@@ -76,7 +83,7 @@ struct Filter {
 }
 
 impl Filter {
-    /// Returns `None` if the regular expression is invalid.
+    /// Returns `None` if the regular expression is invalid or too large.
     fn of(request: &ListTransactionsRequest, now: Timestamp) -> Option<Self> {
         let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
         let id = match pattern {
@@ -115,6 +122,9 @@ impl Filter {
 
 /// Compiles an expression that matches whole ids.
 fn compile(pattern: &str) -> Option<Regex> {
+    if CLASS_SYNTAX.into_iter().flat_map(|syntax| pattern.matches(syntax)).count() > MAX_CLASSES {
+        return None;
+    }
     let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(REGEX_SIZE_LIMIT).build().ok();
     // Validate the bare pattern first: an unbalanced `)` would close the group that wraps it below.
     build(pattern)?;
@@ -131,5 +141,13 @@ mod tests {
         assert_eq!(matches("a|ab", "ab"), Some(true));
         assert_eq!(matches("a", "ab"), Some(false));
         assert_eq!(matches("a)(b", "ab"), None);
+    }
+
+    #[test]
+    fn the_number_of_character_classes_is_limited() {
+        assert!(compile(&"[ab]".repeat(100)).is_some());
+        assert!(compile(&"[ab]".repeat(101)).is_none());
+        assert!(compile(&r"\p{Any}".repeat(101)).is_none());
+        assert!(compile(&r"orders\.1|".repeat(200)).is_some(), "a long list of ids is cheap");
     }
 }

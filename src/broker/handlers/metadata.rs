@@ -9,7 +9,7 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use metadata::{Image, Partition, Topic};
 use model::acl::{AclOperation, CLUSTER, ResourceType};
-use model::{ErrorCode, NodeId, TopicId, TopicName, Uuid};
+use model::{ErrorCode, NodeId, TopicId, TopicName};
 use requests::Authorization;
 use wire::{Context, Handle, HandlerResponse, MetadataNull};
 
@@ -121,7 +121,7 @@ fn describe_topic(image: &Image, topic: &Topic, context: &Context) -> MetadataRe
         } else {
             ErrorCode::LeaderNotAvailable.code()
         };
-        let offline = partition.replicas.iter().filter(|replica| !is_online(image, partition, **replica));
+        let offline = partition.replicas.iter().filter(|replica| !is_online(image, partition, **replica, context));
         MetadataResponsePartition::default()
             .with_error_code(error)
             .with_partition_index(index.0)
@@ -147,12 +147,10 @@ pub fn is_reachable(image: &Image, broker: NodeId, context: &Context) -> bool {
         .is_some_and(|broker| !broker.fenced && broker.end_points.iter().any(|endpoint| endpoint.name == listener))
 }
 
-/// Returns true if the replica's broker is not fenced, and the replica's log directory is not marked as lost (KIP-858).
-pub fn is_online(image: &Image, partition: &Partition, replica: NodeId) -> bool {
-    image.brokers.get(&replica).is_some_and(|broker| {
-        let directory = partition.directory(replica);
-        !broker.fenced && directory.is_none_or(|id| id != Uuid::LOST_DIR)
-    })
+/// Returns true if the replica's broker is reachable, and the replica's log directory is online (KIP-858).
+pub fn is_online(image: &Image, partition: &Partition, replica: NodeId, context: &Context) -> bool {
+    is_reachable(image, replica, context)
+        && partition.directory(replica).is_none_or(|directory| image.has_online_dir(replica, directory))
 }
 
 trait Names<'a> {

@@ -43,6 +43,8 @@ impl Handle<SyncGroupRequest> for Node {
             let synced = match result {
                 Ok(Response::SyncGroup(synced)) => synced,
                 Ok(_) => SyncGroupResult::failed(ErrorCode::UnknownServerError),
+                // Java clients treat COORDINATOR_LOAD_IN_PROGRESS as fatal here, so make the member rejoin instead.
+                Err(ErrorCode::CoordinatorLoadInProgress) => SyncGroupResult::failed(ErrorCode::RebalanceInProgress),
                 Err(error) => SyncGroupResult::failed(error),
             };
             SyncGroupResponse::default()

@@ -193,7 +193,10 @@ impl Node {
             for index in partitions {
                 let is_replica = |registered: &PartitionRegistration| registered.replicas.contains(&self.id());
                 let stays = topic.partitions.get(index).is_none_or(is_replica);
-                if !stays && self.partitions.get(*id, *index).is_some() {
+                // A replica whose log could not be opened has no partition, but its files must be deleted too.
+                let was_replica =
+                    before.topic_by_id(*id).and_then(|it| it.partitions.get(index)).is_some_and(is_replica);
+                if !stays && (was_replica || self.partitions.get(*id, *index).is_some()) {
                     self.remove_partition(*id, *index);
                     self.delete_log(topic, *index);
                     info!(topic = %topic.name, partition = %index, "replica removed after a reassignment");

@@ -3,9 +3,10 @@
 
 use std::os::unix::fs::FileExt;
 
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
+use kafka_protocol::messages::{CreateTopicsRequest, FetchRequest, ListOffsetsRequest, MetadataRequest};
 
 use super::*;
 
@@ -135,4 +136,39 @@ async fn a_panic_in_an_essential_task_stops_the_node() {
     node(&running).tasks.spawn("planted", async { panic!("a bug") });
     let reason = host::task::timeout(Duration::from_secs(60), running.failed()).await.expect("the node stops");
     assert_eq!(reason, "the task \"planted\" panicked: a bug");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_in_a_failed_directory_are_listed_as_offline() {
+    let (running, _dirs) = with_two_directories().await;
+    let (node, address) = (node(&running), running.addresses()[0]);
+    let topic = CreatableTopic::default().with_name(StrBytes::from_static_str(TOPIC).into());
+    let topics = vec![topic.with_num_partitions(2).with_replication_factor(1)];
+    assert_eq!(send(address, 7, CreateTopicsRequest::default().with_topics(topics)).await.topics[0].error_code, 0);
+    let dir = node.logs.dirs().nth(1).unwrap();
+    let is_in_dir = |index: i32| {
+        let published = node.published();
+        published.image.partition(TOPIC, PartitionIndex(index)).unwrap().directory(NodeId(1)) == Some(dir.id())
+    };
+    until("a replica is assigned to the directory", || is_in_dir(0) || is_in_dir(1)).await;
+    let expected = [is_in_dir(0), is_in_dir(1)];
+    dir.fail("no such device");
+    let is_reported = || node.published().image.brokers.values().all(|broker| broker.log_dirs.len() == 1);
+    until("the failure is in the metadata", is_reported).await;
+    let response = send(address, 12, MetadataRequest::default().with_topics(None)).await;
+    let offline: Vec<bool> = response.topics[0].partitions.iter().map(|it| !it.offline_replicas.is_empty()).collect();
+    assert_eq!(offline, expected);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_stops_if_it_cannot_report_a_failed_directory() {
+    let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dirs = format!("{},{}", first.path().display(), second.path().display());
+    let running = start(1, &first, &[("log.dirs", &dirs), ("log.dir.failure.timeout.ms", "1")]).await;
+    // The controller rejects heartbeats with a wrong epoch.
+    node(&running).set_epoch(BrokerEpoch(1 << 40));
+    node(&running).logs.dirs().nth(1).unwrap().fail("no such device");
+    node(&running).lifecycle.wake();
+    let reason = host::task::timeout(Duration::from_secs(20), running.failed()).await.expect("the node stops");
+    assert!(reason.contains("log.dir.failure.timeout.ms"), "{reason}");
 }

@@ -2,6 +2,7 @@
 
 use controller::{AlterReassignments, ReassignedPartition};
 use model::TopicPartition;
+use storage::log::LogConfig;
 
 use super::*;
 
@@ -65,5 +66,25 @@ async fn a_follower_whose_replica_is_reassigned_deletes_its_log() {
     pair.publish_to_follower().await;
     assert!(!pair.is_here(&pair.follower) && pair.is_here(&pair.leader));
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 1), "the removed follower is not waited for");
+    pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_that_cannot_be_opened_is_replaced_by_reassigning_it_away_and_back() {
+    let pair = Pair::start("1").await;
+    let logs = &node(&pair.follower).logs;
+    let dir = logs.dirs().next().unwrap().path().join(format!("{TOPIC}-0"));
+    std::fs::create_dir(&dir).unwrap();
+    std::fs::write(dir.join("partition.metadata"), "damaged").unwrap();
+    logs.load(|_| LogConfig::default(), |_, _| false, |_| None, host::clock::now()).unwrap();
+    pair.publish_to_follower().await;
+    assert!(!pair.is_here(&pair.follower));
+
+    pair.reassign(&[1]).await;
+    pair.publish_to_follower().await;
+    assert!(!dir.exists(), "the damaged log is deleted");
+    pair.reassign(&[1, 2]).await;
+    pair.publish_to_follower().await;
+    assert!(pair.is_here(&pair.follower));
     pair.stop().await;
 }

@@ -14,9 +14,11 @@ use host::clock::Instant;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{CreateAclsRequest, CreateTopicsRequest, MetadataRequest, TopicName};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{CreateAclsRequest, CreateTopicsRequest, MetadataRequest, ProduceRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use model::ErrorCode;
+use model::batch::{BatchBuilder, BatchSettings};
 use security::Mechanism;
 use security::scram::ScramMechanism;
 use tls::ClientTls;
@@ -115,6 +117,17 @@ async fn create(client: &mut Connection, name: &str) -> i16 {
     client.call(&request, deadline()).await.unwrap().topics[0].error_code
 }
 
+/// Produces a record to the topic `t` with acks=all, and returns the error code.
+async fn produce(client: &mut Connection, partition: i32) -> i16 {
+    let mut batch = BatchBuilder::new(BatchSettings::default());
+    batch.append(None, Some(b"value"), &[], host::clock::now());
+    let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build().unwrap()));
+    let topic = TopicProduceData::default().with_name(TopicName("t".into())).with_partition_data(vec![data]);
+    // The timeout is below `replica.lag.time.max.ms`, so the request cannot succeed because the ISR has shrunk.
+    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(20_000).with_topic_data(vec![topic]);
+    client.call(&request, deadline()).await.unwrap().responses[0].partition_responses[0].error_code
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn nodes_log_in_to_each_other() {
     let cluster = Cluster::start().await;
@@ -124,14 +137,16 @@ async fn nodes_log_in_to_each_other() {
         // Wait until this broker reports a full ISR for every partition.
         let topic = MetadataRequestTopic::default().with_name(Some(TopicName("t".into())));
         let request = MetadataRequest::default().with_topics(Some(vec![topic]));
-        loop {
+        let led = loop {
             let response = client.call(&request, deadline).await.unwrap();
             let partitions = &response.topics[0].partitions;
             if partitions.len() == 3 && partitions.iter().all(|it| it.isr_nodes.len() == 3) {
-                break;
+                break partitions.iter().find(|it| it.leader_id.0 == at as i32 + 1).unwrap().partition_index;
             }
             assert!(host::clock::monotonic() < deadline, "{response:?}");
-        }
+        };
+        // The record is acknowledged only after both followers have logged in to this broker and fetched it.
+        assert_eq!(produce(&mut client, led).await, 0);
     }
     cluster.stop().await;
 }

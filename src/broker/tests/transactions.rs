@@ -296,3 +296,25 @@ async fn a_transaction_continues_after_a_restart() {
     .await;
     second.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn descriptions_beyond_the_size_limit_of_a_response_are_errors() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(&dir).await;
+    with_client(&node, |client| {
+        let producer = client.init(4);
+        for name in (0..10).map(|number| format!("{number:0240}")) {
+            let topic = CreatableTopic::default().with_name(text(&name).into());
+            let topics = vec![topic.with_num_partitions(PARTITIONS).with_replication_factor(1)];
+            assert_eq!(client.send(7, &CreateTopicsRequest::default().with_topics(topics)).topics[0].error_code, 0);
+            assert_eq!(client.add_partitions(3, producer, &name), [0; PARTITIONS as usize]);
+        }
+        // Each description takes about 2,600 bytes.
+        let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![text(ID).into(); 40_000]);
+        let states = client.send(0, &request).transaction_states;
+        assert_eq!(states[0].topics.len(), 10);
+        assert_eq!(states[39_999].error_code, ErrorCode::PolicyViolation.code());
+    })
+    .await;
+    node.stop().await.unwrap();
+}

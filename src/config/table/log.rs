@@ -70,7 +70,7 @@ keys! {
     "alter.config.policy.class.name" Class null any(), Low ReadOnly,
         "Java class of the policy that can reject changes of configurations. Used by controllers.";
     "log.dir.failure.timeout.ms" Long "30000" at_least(1), Low ReadOnly,
-        "Time within which the controller must acknowledge the failure of a log directory that holds leader replicas. Otherwise the broker shuts down.";
+        "Time within which the controller must acknowledge the failure of a log directory. Otherwise the broker shuts down.";
     "log.initial.task.delay.ms" Long "30000" at_least(0), Low ReadOnly internal,
         "Delay of the first maintenance of logs after the start. For tests.";
 }

@@ -11,8 +11,7 @@ fn describe(script: &mut Script, group: &str) {
 }
 
 fn list(script: &mut Script, states: &[&str], types: &[&str]) {
-    let all = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-    send(script, 9, "list", Request::ListGroups(ListGroups { states: all(states), types: all(types) }));
+    send(script, 9, "list", Request::ListGroups(ListGroups::new(states, types)));
 }
 
 fn delete(script: &mut Script, group: &str) {

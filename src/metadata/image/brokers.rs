@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{BrokerEpoch, NodeId};
+use model::{BrokerEpoch, DirectoryId, NodeId};
 
 use super::Image;
 use crate::records::*;
@@ -17,6 +17,17 @@ impl Image {
     /// Returns true if the broker is registered and not fenced.
     pub fn is_unfenced(&self, broker: NodeId) -> bool {
         self.brokers.get(&broker).is_some_and(|broker| !broker.fenced)
+    }
+
+    /// Returns true if a log directory is online on a broker (`BrokerRegistration.hasOnlineDir`). The placeholders for
+    /// unassigned and migrating directories count as online.
+    pub fn has_online_dir(&self, broker: NodeId, directory: DirectoryId) -> bool {
+        let Some(broker) = self.brokers.get(&broker) else { return false };
+        match directory {
+            DirectoryId::UNASSIGNED_DIR | DirectoryId::MIGRATING_DIR => true,
+            DirectoryId::LOST_DIR => false,
+            directory => broker.log_dirs.is_empty() || broker.log_dirs.contains(&directory),
+        }
     }
 
     pub(super) fn change_broker(

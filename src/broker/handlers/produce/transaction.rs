@@ -84,7 +84,7 @@ impl Node {
                 break results;
             }
             host::task::sleep(backoff.min(ms(config.transactions.verification_retry_backoff_ms))).await;
-            backoff *= 2;
+            backoff = backoff.saturating_mul(2);
         };
         let results = results.into_iter().map(|result| result.map_err(|error| produce_error(context, error)));
         verified.extend(positions.into_iter().zip(results));
