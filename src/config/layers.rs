@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::rules::check_class;
 use crate::synonyms::{broker_synonyms, listener_base, listener_key};
 use crate::value::FromValue;
 use crate::{ConfigError, Default, Key, Scope, Update, Value, key, keys};
@@ -123,7 +124,7 @@ static CLUSTER_LEVEL_LISTENER: &[&str] = &["max.connections", "max.connection.cr
 /// Validates one dynamic value by the type and validator of its key. Names that are not dynamic keys are accepted.
 pub(crate) fn check_dynamic_value(name: &str, value: &str) -> Result<(), ConfigError> {
     match listener_key(name).or_else(|| key(Scope::Broker, name).filter(|key| !key.is_read_only())) {
-        Some(key) => key.parse(value).map(drop),
+        Some(key) => key.parse(value).and_then(|_| check_class(name, value)),
         None => Ok(()),
     }
 }

@@ -7,6 +7,7 @@
 //! - [`lint()`] reports unknown, invalid, deprecated and ineffective settings in a file.
 //! - In a container, [`container_settings`] takes the settings from environment variables instead.
 //! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
+//!   [`resolve_dynamic`] replaces their variables beforehand.
 //! - [`TopicConfig::new`] returns the effective configuration of a topic.
 //! - [`describe()`] returns the content of DescribeConfigs responses. The `validate_*` functions accept or reject
 //!   changes of dynamic configs.
@@ -46,10 +47,10 @@ pub use lint::{Finding, FindingKind, lint};
 pub use listeners::Listeners;
 pub use node::{CONSOLE_ENABLE, METRICS_LISTENER, METRICS_NAMING, NodeConfig};
 pub use properties::{decode_properties, parse_override, parse_properties};
-pub use providers::{Environment, resolve_providers};
+pub use providers::{Environment, resolve_dynamic, resolve_providers};
 pub use sections::{
     ControllerQuorumConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig, ReplicationConfig,
-    ServerConfig, ServerLogsConfig, ShareGroupConfig, SocketConfig, TopicValues, TopicsConfig, TransactionsConfig,
+    ServerConfig, ServerLogsConfig, SocketConfig, TopicValues, TopicsConfig, TransactionsConfig,
 };
 pub use synonyms::{group_synonym, topic_synonyms};
 pub use table::{dynamic_only, key, keys};

@@ -59,21 +59,61 @@ const NOT_USED: &[(&str, &str)] = &[
     ("group.coordinator.threads", NO_POOLS),
     ("group.coordinator.background.threads", NO_POOLS),
     ("num.replica.fetchers", "one connection for each leader is enough"),
-    ("create.topic.policy.class.name", NO_JAVA),
-    ("alter.config.policy.class.name", NO_JAVA),
-    ("principal.builder.class", NO_JAVA),
     ("client.quota.callback.class", NO_JAVA),
     ("ssl.engine.factory.class", NO_JAVA),
     ("security.providers", NO_JAVA),
     ("metric.reporters", NO_JAVA),
-    ("kafka.metrics.reporters", NO_JAVA),
-    ("remote.log.", "there is no tiered storage"),
+    ("kafka.metrics.", NO_JAVA),
+    ("sasl.login.class", NO_JAVA),
+    ("sasl.client.callback.handler.class", NO_JAVA),
+    ("sasl.oauthbearer.jwt.", NO_JAVA),
+    ("ssl.provider", NO_JSSE),
+    ("ssl.keymanager.algorithm", NO_JSSE),
+    ("ssl.trustmanager.algorithm", NO_JSSE),
+    ("ssl.secure.random.implementation", NO_JSSE),
+    ("ssl.protocol", "ssl.enabled.protocols selects the versions of TLS"),
+    ("sasl.kerberos.kinit.cmd", NO_RENEWAL),
+    ("sasl.kerberos.ticket.renew.", NO_RENEWAL),
+    ("sasl.kerberos.min.time.before.relogin", NO_RENEWAL),
+    ("sasl.oauthbearer.assertion.", "tokens are requested with a client secret, not with an assertion"),
+    ("sasl.login.connect.timeout.ms", FIXED_TIME),
+    ("sasl.login.read.timeout.ms", FIXED_TIME),
+    ("sasl.login.retry.", FIXED_TIME),
+    ("sasl.oauthbearer.jwks.endpoint.retry.", FIXED_TIME),
+    ("socket.connection.setup.", FIXED_TIME),
+    ("controller.quorum.retry.backoff.ms", FIXED_TIME),
+    ("server.max.startup.time.ms", FIXED_TIME),
+    ("early.start.listeners", "the order in which listeners start is not configurable"),
+    ("metrics.", "the sampling of metrics is not configurable"),
+    ("controller.performance.", "the controller's slowest events are not logged"),
+    ("fetch.purgatory.", NO_PURGING),
+    ("producer.purgatory.", NO_PURGING),
+    ("delete.records.purgatory.", NO_PURGING),
+    ("group.coordinator.append.linger.ms", NO_LINGER),
+    ("group.coordinator.cached.buffer.max.bytes", NO_LINGER),
+    ("controller.quorum.append.linger.ms", NO_LINGER),
+    ("metadata.max.idle.interval.ms", "an idle controller writes no records"),
+    ("controller.quorum.auto.join.enable", "there are no dynamic voters"),
+    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "each transaction has its own timer"),
+    ("transaction.two.phase.commit.enable", "two-phase commit is not supported"),
+    ("unstable.", FOR_TESTS),
+    ("internal.metadata.", FOR_TESTS),
+    ("remote.", NO_TIERS),
+    ("log.local.retention.", NO_TIERS),
+    ("follower.fetch.last.tiered.offset.enable", NO_TIERS),
     ("group.share.", "there are no share groups"),
-    ("share.coordinator.", "there are no share groups"),
+    ("share.", "there are no share groups"),
     ("group.streams.", "there are no streams groups"),
 ];
 const NO_POOLS: &str = "there are no thread pools to size";
 const NO_JAVA: &str = "Java classes cannot be loaded";
+const NO_JSSE: &str = "TLS does not use Java's security providers";
+const NO_RENEWAL: &str = "tickets are managed by the Kerberos library";
+const FIXED_TIME: &str = "this timeout or delay is not configurable";
+const NO_PURGING: &str = "there are no purgatories to purge";
+const NO_LINGER: &str = "records are appended immediately";
+const FOR_TESTS: &str = "it exists for Apache Kafka's own tests";
+const NO_TIERS: &str = "there is no tiered storage";
 
 /// Checks the settings of a file. Findings are in file order, except that those involving several keys come last.
 pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Finding> {
@@ -107,7 +147,7 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
                 Hint::None => "unknown".to_owned(),
             };
             add(FindingKind::Unknown, Some(name), message);
-        } else if let Some(reason) = find(NOT_USED, name) {
+        } else if let Some(reason) = known.and_then(|key| find(NOT_USED, key.name)) {
             add(FindingKind::NoEffect, Some(name), reason.to_owned());
         } else if let Some(other) =
             broker_synonyms(name, false).iter().take_while(|it| *it != name).find(|it| settings.contains_key(*it))

@@ -10,8 +10,7 @@ use crate::layers::{Layers, Resolved, Settings, usable};
 use crate::listeners::{Listeners, ip_overrides};
 use crate::sections::{
     ControllerQuorumConfig, DelegationTokensConfig, FetchConfig, GroupCoordinatorConfig, KraftConfig, QuotasConfig,
-    ReplicationConfig, ServerConfig, ServerLogsConfig, ShareGroupConfig, SocketConfig, TopicsConfig,
-    TransactionsConfig,
+    ReplicationConfig, ServerConfig, ServerLogsConfig, SocketConfig, TopicsConfig, TransactionsConfig,
 };
 use crate::{ConfigError, Hint, Scope, Value, address, hint, parse_override, parse_properties, rules};
 
@@ -72,7 +71,7 @@ pub struct NodeConfig {
     pub max_connections_per_ip_overrides: BTreeMap<String, i32>,
     /// Sockets, connections, request queue.
     pub socket: SocketConfig,
-    /// Threads, message sizes and feature switches of the whole node.
+    /// Message sizes and feature switches of the whole node.
     pub server: ServerConfig,
     /// Defaults for new topics.
     pub topics: TopicsConfig,
@@ -84,8 +83,6 @@ pub struct NodeConfig {
     pub replication: ReplicationConfig,
     /// The group coordinator.
     pub groups: GroupCoordinatorConfig,
-    /// Share groups and the share coordinator.
-    pub share: ShareGroupConfig,
     /// Producers and transactions.
     pub transactions: TransactionsConfig,
     /// Broker registration and heartbeats, the metadata log.
@@ -130,15 +127,22 @@ impl NodeConfig {
     }
 
     /// Returns a copy of this configuration with new dynamic configs: the cluster-wide defaults in `cluster`, and this
-    /// node's own in `broker`. Read-only keys and invalid values are ignored, and their names are returned.
+    /// node's own in `broker`. Read-only keys, invalid values and values that contradict the rest of the configuration
+    /// are ignored, and their names are returned.
     ///
     /// # Errors
-    /// [`ConfigError`] if the values contradict each other. The caller then keeps the current configuration.
+    /// [`ConfigError`] if the static configuration is invalid by itself.
     pub fn with_dynamic(&self, cluster: &Settings, broker: &Settings) -> Result<(Self, Vec<String>), ConfigError> {
         let (cluster, mut ignored) = usable(cluster, false);
         let (broker, also) = usable(broker, true);
         ignored.extend(also);
-        let layers = Layers { file: self.layers.file.clone(), cluster: Arc::new(cluster), broker: Arc::new(broker) };
+        let mut layers = Layers { file: self.layers.file.clone(), ..Layers::default() };
+        let defaults = cluster.iter().map(|(name, value)| Dynamic { name, value, per_broker: false });
+        let own = broker.iter().map(|(name, value)| Dynamic { name, value, per_broker: true });
+        let all: Vec<_> = defaults.chain(own).collect();
+        let rejected = add_consistent(&mut layers, &all);
+        // A value may have been rejected only because it depends on one that was added later.
+        ignored.extend(add_consistent(&mut layers, &rejected).iter().map(|it| it.name.to_owned()));
         Ok((Self::from_layers(layers, true)?, ignored))
     }
 
@@ -182,7 +186,6 @@ impl NodeConfig {
             fetch: FetchConfig::read(r)?,
             replication: ReplicationConfig::read(r)?,
             groups: GroupCoordinatorConfig::read(r)?,
-            share: ShareGroupConfig::read(r)?,
             transactions: TransactionsConfig::read(r)?,
             kraft: KraftConfig::read(r)?,
             quorum: ControllerQuorumConfig::read(r)?,
@@ -242,6 +245,32 @@ impl NodeConfig {
             && !OWN_KEYS.contains(&name)
             && !FREE.iter().any(|prefix| name.starts_with(prefix))
     }
+}
+
+/// A dynamic config of one broker, or a cluster-wide default.
+#[derive(Clone, Copy)]
+struct Dynamic<'a> {
+    name: &'a str,
+    value: &'a str,
+    per_broker: bool,
+}
+
+/// Adds `configs` to `layers`, except those that make the configuration invalid. These are found by bisection, and
+/// returned.
+fn add_consistent<'a>(layers: &mut Layers, configs: &[Dynamic<'a>]) -> Vec<Dynamic<'a>> {
+    let mut proposed = layers.clone();
+    for config in configs {
+        let layer = if config.per_broker { &mut proposed.broker } else { &mut proposed.cluster };
+        Arc::make_mut(layer).insert(config.name.to_owned(), config.value.to_owned());
+    }
+    if configs.is_empty() || NodeConfig::from_layers(proposed.clone(), true).is_ok() {
+        *layers = proposed;
+        return Vec::new();
+    }
+    if configs.len() == 1 {
+        return configs.to_vec();
+    }
+    configs.chunks(configs.len().div_ceil(2)).flat_map(|half| add_consistent(layers, half)).collect()
 }
 
 /// Returns the address of the metrics listener. If it is unset and the console is enabled, uses the default port.

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use regex::Regex;
 
-use crate::{ConfigError, Settings, parse_properties};
+use crate::synonyms::listener_key;
+use crate::{ConfigError, NodeConfig, Scope, Settings, parse_properties};
 
 const PROVIDERS: &str = "config.providers";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
@@ -47,6 +48,31 @@ pub fn resolve_providers(settings: &mut Settings, environment: &dyn Environment)
         }
     }
     Ok(())
+}
+
+/// Replaces the variables in dynamic broker configs, with the providers of the node's file. Removes the configs that
+/// cannot be resolved, and returns an error for each.
+///
+/// Only sensitive keys may contain variables. The values of other keys appear in responses and error messages, which
+/// would let a client read the broker's files and environment.
+pub fn resolve_dynamic(node: &NodeConfig, settings: &mut Settings, environment: &dyn Environment) -> Vec<ConfigError> {
+    // The declarations were validated when the file was read.
+    let providers = providers(&node.layers.file).unwrap_or_default();
+    let mut errors = Vec::new();
+    settings.retain(|name, value| {
+        let Some(key) = crate::key(Scope::Broker, name).or_else(|| listener_key(name)) else { return true };
+        let result = if key.is_sensitive() {
+            resolve(value, &providers, environment).map(|resolved| *value = resolved)
+        } else if providers.keys().any(|provider| value.contains(&format!("${{{provider}:"))) {
+            Err("a dynamic config may contain variables only if it is sensitive, such as a password".to_owned())
+        } else {
+            Ok(())
+        };
+        let Err(why) = result else { return true };
+        errors.push(ConfigError::Rule(format!("{name}: {why}")));
+        false
+    });
+    errors
 }
 
 fn providers(settings: &Settings) -> Result<BTreeMap<String, Provider>, ConfigError> {
@@ -183,6 +209,22 @@ mod tests {
         ] {
             assert_eq!(resolved(value, &[]).as_deref(), Ok(expected), "{value}");
         }
+    }
+
+    #[test]
+    fn only_sensitive_dynamic_configs_are_resolved_and_they_stay_hidden() {
+        let mut file = crate::preset::single_node();
+        file.insert("config.providers".to_owned(), "dir".to_owned());
+        file.insert("config.providers.dir.class".to_owned(), format!("{PACKAGE}DirectoryConfigProvider"));
+        let node = NodeConfig::from_settings(file).unwrap();
+        let keys = ["listener.name.x.ssl.key.password", "listener.name.x.ssl.keystore.type", "log.retention.ms"];
+        let mut own = Settings::from(keys.map(|key| (key.to_owned(), "${dir:/run/secrets:password}".to_owned())));
+        let errors = resolve_dynamic(&node, &mut own, &FakeEnvironment);
+        assert_eq!(errors.len(), 2);
+        let (node, _) = node.with_dynamic(&Settings::new(), &own).unwrap();
+        assert_eq!(node.listener_value("X", "ssl.key.password").and_then(crate::Value::as_str), Some("se:cret"));
+        let described = crate::describe(&node, crate::Resource::Broker).unwrap();
+        assert!(!format!("{errors:?} {described:?}").contains("se:cret"));
     }
 
     #[test]

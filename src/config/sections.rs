@@ -31,13 +31,8 @@ sections! {
         max_connections_per_ip: i32 = "max.connections.per.ip",
         max_connection_creation_rate: i32 = "max.connection.creation.rate",
         connections_max_idle_ms: i64 = "connections.max.idle.ms",
-        connections_max_reauth_ms: i64 = "connections.max.reauth.ms",
         failed_authentication_delay_ms: i32 = "connection.failed.authentication.delay.ms",
-        connection_setup_timeout_ms: i64 = "socket.connection.setup.timeout.ms",
-        connection_setup_timeout_max_ms: i64 = "socket.connection.setup.timeout.max.ms",
-        queued_max_requests: i32 = "queued.max.requests",
         queued_max_request_bytes: i64 = "queued.max.request.bytes",
-        num_network_threads: i32 = "num.network.threads",
         sasl_max_receive_size: i32 = "sasl.server.max.receive.size",
     }
 
@@ -50,8 +45,6 @@ sections! {
 
     /// The node as a whole.
     ServerConfig {
-        num_io_threads: i32 = "num.io.threads",
-        background_threads: i32 = "background.threads",
         request_timeout_ms: i32 = "request.timeout.ms",
         message_max_bytes: i32 = "message.max.bytes",
         rack: Option<String> = "broker.rack",
@@ -60,10 +53,6 @@ sections! {
         early_start_listeners: Option<Vec<String>> = "early.start.listeners",
         max_request_partition_size_limit: i32 = "max.request.partition.size.limit",
         telemetry_max_bytes: i32 = "telemetry.max.bytes",
-        unstable_api_versions_enable: bool = "unstable.api.versions.enable",
-        unstable_feature_versions_enable: bool = "unstable.feature.versions.enable",
-        create_topic_policy_class: Option<String> = "create.topic.policy.class.name",
-        alter_config_policy_class: Option<String> = "alter.config.policy.class.name",
     }
 
     /// Defaults for new topics, automatic topic creation and topic deletion.
@@ -99,7 +88,6 @@ sections! {
     FetchConfig {
         max_bytes: i32 = "fetch.max.bytes",
         session_cache_slots: i32 = "max.incremental.fetch.session.cache.slots",
-        purgatory_purge_interval_requests: i32 = "fetch.purgatory.purge.interval.requests",
     }
 
     /// Replication and leader election.
@@ -113,20 +101,17 @@ sections! {
         fetch_backoff_ms: i32 = "replica.fetch.backoff.ms",
         fetch_min_bytes: i32 = "replica.fetch.min.bytes",
         fetch_response_max_bytes: i32 = "replica.fetch.response.max.bytes",
-        num_fetchers: i32 = "num.replica.fetchers",
         high_watermark_checkpoint_interval_ms: i64 = "replica.high.watermark.checkpoint.interval.ms",
         auto_leader_rebalance_enable: bool = "auto.leader.rebalance.enable",
         leader_imbalance_check_interval_seconds: i64 = "leader.imbalance.check.interval.seconds",
-        unclean_leader_election_enable: bool = "unclean.leader.election.enable",
         unclean_leader_election_interval_ms: i64 = "unclean.leader.election.interval.ms",
         controller_socket_timeout_ms: i32 = "controller.socket.timeout.ms",
         selector_class: Option<String> = "replica.selector.class",
     }
 
-    /// The group coordinator: the offsets topic, classic, consumer and streams groups.
+    /// The group coordinator: the offsets topic, classic and consumer groups.
     GroupCoordinatorConfig {
         rebalance_protocols: Vec<String> = "group.coordinator.rebalance.protocols",
-        append_linger_ms: i32 = "group.coordinator.append.linger.ms",
         offsets_commit_timeout_ms: i32 = "offsets.commit.timeout.ms",
         offsets_load_buffer_size: i32 = "offsets.load.buffer.size",
         offsets_topic_replication_factor: i16 = "offsets.topic.replication.factor",
@@ -141,42 +126,12 @@ sections! {
         classic_initial_rebalance_delay_ms: i32 = "group.initial.rebalance.delay.ms",
         classic_max_size: i32 = "group.max.size",
         consumer_session_timeout_ms: i32 = "group.consumer.session.timeout.ms",
-        consumer_min_session_timeout_ms: i32 = "group.consumer.min.session.timeout.ms",
-        consumer_max_session_timeout_ms: i32 = "group.consumer.max.session.timeout.ms",
         consumer_heartbeat_interval_ms: i32 = "group.consumer.heartbeat.interval.ms",
-        consumer_min_heartbeat_interval_ms: i32 = "group.consumer.min.heartbeat.interval.ms",
-        consumer_max_heartbeat_interval_ms: i32 = "group.consumer.max.heartbeat.interval.ms",
         consumer_assignment_interval_ms: i32 = "group.consumer.assignment.interval.ms",
         consumer_max_size: i32 = "group.consumer.max.size",
         consumer_assignors: Vec<String> = "group.consumer.assignors",
         consumer_migration_policy: String = "group.consumer.migration.policy",
         consumer_regex_refresh_interval_ms: i32 = "group.consumer.regex.refresh.interval.ms",
-        streams_session_timeout_ms: i32 = "group.streams.session.timeout.ms",
-        streams_heartbeat_interval_ms: i32 = "group.streams.heartbeat.interval.ms",
-        streams_assignment_interval_ms: i32 = "group.streams.assignment.interval.ms",
-        streams_max_size: i32 = "group.streams.max.size",
-        streams_num_standby_replicas: i32 = "group.streams.num.standby.replicas",
-        streams_initial_rebalance_delay_ms: i32 = "group.streams.initial.rebalance.delay.ms",
-    }
-
-    /// Share groups, and the share coordinator.
-    ShareGroupConfig {
-        session_timeout_ms: i32 = "group.share.session.timeout.ms",
-        heartbeat_interval_ms: i32 = "group.share.heartbeat.interval.ms",
-        assignment_interval_ms: i32 = "group.share.assignment.interval.ms",
-        max_size: i32 = "group.share.max.size",
-        assignors: Vec<String> = "group.share.assignors",
-        delivery_count_limit: i32 = "group.share.delivery.count.limit",
-        record_lock_duration_ms: i32 = "group.share.record.lock.duration.ms",
-        partition_max_record_locks: i32 = "group.share.partition.max.record.locks",
-        max_share_sessions: i32 = "group.share.max.share.sessions",
-        state_topic_num_partitions: i32 = "share.coordinator.state.topic.num.partitions",
-        state_topic_replication_factor: i16 = "share.coordinator.state.topic.replication.factor",
-        state_topic_min_isr: i16 = "share.coordinator.state.topic.min.isr",
-        state_topic_segment_bytes: i32 = "share.coordinator.state.topic.segment.bytes",
-        snapshot_update_records_per_snapshot: i32 = "share.coordinator.snapshot.update.records.per.snapshot",
-        coordinator_append_linger_ms: i32 = "share.coordinator.append.linger.ms",
-        coordinator_write_timeout_ms: i32 = "share.coordinator.write.timeout.ms",
     }
 
     /// Idempotent producers and transactions.
@@ -193,9 +148,7 @@ sections! {
         producer_id_expiration_check_interval_ms: i32 = "producer.id.expiration.check.interval.ms",
         transactional_id_expiration_ms: i32 = "transactional.id.expiration.ms",
         max_timeout_ms: i32 = "transaction.max.timeout.ms",
-        abort_timed_out_interval_ms: i32 = "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         remove_expired_interval_ms: i32 = "transaction.remove.expired.transaction.cleanup.interval.ms",
-        two_phase_commit_enable: bool = "transaction.two.phase.commit.enable",
     }
 
     /// Broker registration and heartbeats, and the metadata log.
@@ -203,16 +156,12 @@ sections! {
         initial_broker_registration_timeout_ms: i32 = "initial.broker.registration.timeout.ms",
         broker_heartbeat_interval_ms: i32 = "broker.heartbeat.interval.ms",
         broker_session_timeout_ms: i32 = "broker.session.timeout.ms",
-        sasl_mechanism_controller_protocol: String = "sasl.mechanism.controller.protocol",
         metadata_max_record_bytes_between_snapshots: i64 = "metadata.log.max.record.bytes.between.snapshots",
         metadata_max_snapshot_interval_ms: i64 = "metadata.log.max.snapshot.interval.ms",
         metadata_segment_bytes: i32 = "metadata.log.segment.bytes",
         metadata_segment_ms: i64 = "metadata.log.segment.ms",
         metadata_max_retention_bytes: i64 = "metadata.max.retention.bytes",
         metadata_max_retention_ms: i64 = "metadata.max.retention.ms",
-        metadata_max_idle_interval_ms: i32 = "metadata.max.idle.interval.ms",
-        metadata_max_batch_size_bytes: i32 = "internal.metadata.max.batch.size.in.bytes",
-        server_max_startup_time_ms: i64 = "server.max.startup.time.ms",
     }
 
     /// The controller quorum.
@@ -220,9 +169,7 @@ sections! {
         election_timeout_ms: i32 = "controller.quorum.election.timeout.ms",
         fetch_timeout_ms: i32 = "controller.quorum.fetch.timeout.ms",
         election_backoff_max_ms: i32 = "controller.quorum.election.backoff.max.ms",
-        append_linger_ms: i32 = "controller.quorum.append.linger.ms",
         request_timeout_ms: i32 = "controller.quorum.request.timeout.ms",
-        retry_backoff_ms: i32 = "controller.quorum.retry.backoff.ms",
         auto_join_enable: bool = "controller.quorum.auto.join.enable",
         fetch_max_bytes: i32 = "controller.quorum.fetch.max.bytes",
         fetch_snapshot_max_bytes: i32 = "controller.quorum.fetch.snapshot.max.bytes",

@@ -1,5 +1,7 @@
 //! Typed values of configuration keys, parsed and printed as by Kafka.
 
+use std::collections::BTreeSet;
+
 use crate::{ConfigError, ConfigType, Default, Key, number};
 
 /// A typed value (`ConfigDef.parseType`).
@@ -74,15 +76,9 @@ impl Key {
         if trimmed.is_empty() {
             return Vec::new();
         }
-        let mut list: Vec<String> = Vec::new();
-        for entry in trimmed.split(',') {
-            let entry = entry.trim();
-            let once = matches!(self.validator, crate::Validator::List { .. });
-            if !once || !list.iter().any(|known| known == entry) {
-                list.push(entry.to_owned());
-            }
-        }
-        list
+        let once = matches!(self.validator, crate::Validator::List { .. });
+        let mut seen = BTreeSet::new();
+        trimmed.split(',').map(str::trim).filter(|entry| !once || seen.insert(*entry)).map(str::to_owned).collect()
     }
 }
 

@@ -1,6 +1,6 @@
 //! ACLs (`AclControlManager`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::Image;
 use metadata::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
@@ -9,6 +9,11 @@ use model::{ErrorCode, Uuid};
 
 use crate::topics::{MAX_RECORDS, policy};
 use crate::{ApiError, Decision, Reply};
+
+/// The maximum number of times that one DeleteAcls request compares a filter with an ACL.
+const MAX_COMPARISONS: usize = 20_000_000;
+/// The maximum total size of the ACLs that a DeleteAcls reply repeats because several filters match them.
+const MAX_REPEATED_BYTES: usize = 16 << 20;
 
 /// Creates ACLs. Creating an ACL that already exists is not an error.
 pub(crate) fn create_acls(image: &Image, acls: Vec<(Uuid, Acl)>) -> Decision {
@@ -58,19 +63,41 @@ fn check(acl: &Acl) -> Result<(), ApiError> {
 
 /// Deletes the ACLs that match any of the filters. The reply lists the ACLs that each filter matched.
 pub(crate) fn delete_acls(image: &Image, filters: &[AclFilter]) -> Decision {
-    let mut deleted = BTreeSet::new();
-    let results: Vec<Result<Vec<Acl>, ApiError>> = filters
-        .iter()
-        .map(|filter| {
-            check_filter(filter)?;
-            let matching = image.acls.iter().filter(|(acl, _)| filter.matches(acl));
-            let matching = matching.take_while(|(_, id)| deleted.insert(*id) || deleted.len() <= MAX_RECORDS);
-            Ok(matching.map(|(acl, _)| acl.clone()).collect())
-        })
-        .collect();
-    if deleted.len() > MAX_RECORDS {
-        let message = format!("Cannot remove more than {MAX_RECORDS} acls in a single delete operation.");
-        return Decision::reply(Reply::DeleteAcls(Err(ApiError::new(ErrorCode::InvalidRequest, message))));
+    let reject = |error| Decision::reply(Reply::DeleteAcls(Err(error)));
+    let all: Vec<(&Acl, Uuid)> = image.acls.iter().collect();
+    let mut by_name: BTreeMap<&str, Vec<(&Acl, Uuid)>> = BTreeMap::new();
+    for &(acl, id) in &all {
+        by_name.entry(acl.resource_name.as_str()).or_default().push((acl, id));
+    }
+    let (mut deleted, mut results) = (BTreeSet::new(), Vec::new());
+    let (mut comparisons, mut repeated_bytes) = (0, 0);
+    for filter in filters {
+        if let Err(error) = check_filter(filter) {
+            results.push(Err(error));
+            continue;
+        }
+        let candidates = match filter.resource_name.as_deref() {
+            Some(name) if filter.pattern_type != PatternType::Match => by_name.get(name),
+            _ => Some(&all),
+        };
+        let mut matching = Vec::new();
+        for &(acl, id) in candidates.into_iter().flatten() {
+            comparisons += 1;
+            if filter.matches(acl) {
+                if !deleted.insert(id) {
+                    repeated_bytes += size_of::<Acl>() + acl.resource_name.len() + acl.principal.len() + acl.host.len();
+                }
+                matching.push(acl.clone());
+            }
+            if deleted.len() > MAX_RECORDS {
+                let message = format!("Cannot remove more than {MAX_RECORDS} acls in a single delete operation.");
+                return reject(ApiError::new(ErrorCode::InvalidRequest, message));
+            }
+            if comparisons > MAX_COMPARISONS || repeated_bytes > MAX_REPEATED_BYTES {
+                return reject(policy("Too many filters in a single delete operation."));
+            }
+        }
+        results.push(Ok(matching));
     }
     let records = deleted.into_iter().map(|id| RemoveAccessControlEntryRecord { id, ..Default::default() }.into());
     Decision::atomic(records.collect(), Reply::DeleteAcls(Ok(results)))

@@ -2,7 +2,7 @@
 
 mod request;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use config::Scope;
 use metadata::records::ConfigRecord;
@@ -76,7 +76,7 @@ impl Controller {
         let mut records = Vec::new();
         for (key, change) in changes {
             let old = current.get(*key);
-            let new = self.apply_operation(resource, key, old, *change)?;
+            let new = apply_operation(resource, key, old, *change)?;
             // Broker configs are written even if they are unchanged: it makes the broker reload files such as key
             // stores (KAFKA-14136).
             if new.as_ref() == old && resource.kind != ResourceType::BROKER {
@@ -128,45 +128,8 @@ impl Controller {
         Decision::atomic(records, Reply::AlterConfigs(results))
     }
 
-    fn apply_operation(
-        &self,
-        resource: &ConfigResource,
-        key: &str,
-        old: Option<&String>,
-        change: ConfigOperation<'_>,
-    ) -> Result<Option<String>, ApiError> {
-        let (value, append) = match change {
-            ConfigOperation::Set(value) => return Ok(Some(value.to_owned())),
-            ConfigOperation::Delete => return Ok(None),
-            ConfigOperation::Append(value) => (value, true),
-            ConfigOperation::Subtract(value) => (value, false),
-        };
-        // Kafka supports APPEND and SUBTRACT for topics and brokers only, though client metrics subscriptions have
-        // lists too.
-        let with_lists = |scope: &Scope| matches!(scope, Scope::Topic | Scope::Broker);
-        let scope = scope(resource.kind).filter(with_lists).filter(|scope| config::is_list(*scope, key));
-        let Some(scope) = scope else {
-            let operation = if append { "APPEND" } else { "SUBTRACT" };
-            return Err(ApiError::new(
-                ErrorCode::InvalidConfig,
-                format!("Can't {operation} to key {key} because its type is not LIST."),
-            ));
-        };
-        let default = || config::key(scope, key)?.default_value().map(|value| value.to_string());
-        let old = old.cloned().or_else(default).unwrap_or_default();
-        let mut parts: Vec<&str> = old.split(',').filter(|part| !part.is_empty()).collect();
-        for part in value.split(',') {
-            match parts.iter().position(|it| *it == part) {
-                None if append => parts.push(part),
-                Some(at) if !append => drop(parts.remove(at)),
-                _ => {}
-            }
-        }
-        Ok(Some(parts.join(",")))
-    }
-
-    /// Validates a resource's new configuration (`ControllerConfigurationValidator`). For broker resources this
-    /// includes the checks that Kafka makes on the broker before it forwards the request.
+    /// Validates a resource's new configuration (`ControllerConfigurationValidator`). Checks that depend on the
+    /// configuration file of another node are left to the broker that forwards the request.
     fn validate(
         &mut self,
         image: &Image,
@@ -183,12 +146,77 @@ impl Controller {
                     .map_err(|why| ApiError::new(ErrorCode::InvalidTopicException, why.to_string()))?;
                 config::validate_topic_configs(&node, current, wanted)
             }
-            Scope::Broker => config::validate_broker_configs(&node, wanted, !resource.name.is_empty()),
+            Scope::Broker if resource.name == self.config.node_id.to_string() => {
+                config::validate_broker_configs(&node, wanted, true)
+            }
+            Scope::Broker => config::validate_broker_dynamic(wanted, !resource.name.is_empty()),
             Scope::Group => config::validate_group_configs(&node, wanted),
             Scope::ClientMetrics => config::validate_client_metrics_configs(wanted),
         }
         .map_err(api_error)
     }
+}
+
+/// Returns the configs of a resource after `changes`, without validating their values.
+///
+/// # Errors
+/// The error with which the controller rejects a malformed change.
+pub fn altered_configs(
+    resource: &ConfigResource,
+    mut configs: config::Settings,
+    changes: &[ConfigChange],
+) -> Result<config::Settings, ApiError> {
+    for (key, change) in parse(resource, changes)? {
+        let old = configs.remove(key);
+        if let Some(value) = apply_operation(resource, key, old.as_ref(), change)? {
+            configs.insert(key.to_owned(), value);
+        }
+    }
+    Ok(configs)
+}
+
+fn apply_operation(
+    resource: &ConfigResource,
+    key: &str,
+    old: Option<&String>,
+    change: ConfigOperation<'_>,
+) -> Result<Option<String>, ApiError> {
+    let (value, append) = match change {
+        ConfigOperation::Set(value) => return Ok(Some(value.to_owned())),
+        ConfigOperation::Delete => return Ok(None),
+        ConfigOperation::Append(value) => (value, true),
+        ConfigOperation::Subtract(value) => (value, false),
+    };
+    // Kafka supports APPEND and SUBTRACT for topics and brokers only, though client metrics subscriptions have
+    // lists too.
+    let with_lists = |scope: &Scope| matches!(scope, Scope::Topic | Scope::Broker);
+    let scope = scope(resource.kind).filter(with_lists).filter(|scope| config::is_list(*scope, key));
+    let Some(scope) = scope else {
+        let operation = if append { "APPEND" } else { "SUBTRACT" };
+        return Err(ApiError::new(
+            ErrorCode::InvalidConfig,
+            format!("Can't {operation} to key {key} because its type is not LIST."),
+        ));
+    };
+    let default = || config::key(scope, key)?.default_value().map(|value| value.to_string());
+    let old = old.cloned().or_else(default).unwrap_or_default();
+    let mut parts: Vec<&str> = old.split(',').filter(|part| !part.is_empty()).collect();
+    if append {
+        let mut present: BTreeSet<&str> = parts.iter().copied().collect();
+        parts.extend(value.split(',').filter(|part| present.insert(*part)));
+    } else {
+        // Each item of `value` removes one occurrence.
+        let mut to_remove: BTreeMap<&str, usize> = BTreeMap::new();
+        value.split(',').for_each(|part| *to_remove.entry(part).or_default() += 1);
+        parts.retain(|part| match to_remove.get_mut(*part) {
+            Some(count) if *count > 0 => {
+                *count -= 1;
+                false
+            }
+            _ => true,
+        });
+    }
+    Ok(Some(parts.join(",")))
 }
 
 fn api_error(from: config::AlterConfigError) -> ApiError {

@@ -1,5 +1,7 @@
 //! Finalized feature levels of the cluster (UpdateFeatures, `FeatureControlManager`).
 
+use std::collections::BTreeMap;
+
 use metadata::features::{ELR_VERSION, Feature, KRAFT_VERSION};
 use metadata::records::{ConfigRecord, FeatureLevelRecord, NoOpRecord};
 use metadata::{Image, MetadataVersion, Record, ResourceType};
@@ -13,9 +15,11 @@ impl Controller {
     /// Applies all updates, or none if one of them is invalid.
     pub(crate) fn update_features(&self, image: &Image, request: UpdateFeatures) -> Decision {
         let mut records = Vec::new();
+        let last: BTreeMap<&str, usize> =
+            request.updates.iter().enumerate().map(|(at, update)| (update.name.as_str(), at)).collect();
         for (at, update) in request.updates.iter().enumerate() {
             // Only the last update of a feature counts (`QuorumController.updateFeatures`).
-            if request.updates.iter().skip(at + 1).any(|later| later.name == update.name) {
+            if last.get(update.name.as_str()) != Some(&at) {
                 continue;
             }
             match self.update_feature(image, &request, update) {

@@ -53,6 +53,7 @@ use metadata::{Image, Record};
 use model::{ClusterId, NodeId};
 
 pub use bootstrap::default_features;
+pub use configs::altered_configs;
 pub use delegation_tokens::{ChangeDelegationToken, CreateDelegationToken};
 pub use event::*;
 pub use model::ApiError;

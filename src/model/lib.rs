@@ -24,5 +24,5 @@ pub use numbers::{
 };
 pub use security::{KafkaPrincipal, SecurityProtocol};
 pub use text::cut;
-pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition, names_collide};
+pub use topic::{CLUSTER_METADATA, InvalidTopicName, TopicName, TopicPartition, collision_key};
 pub use transaction_check::{TransactionCheck, VerificationGuard};

@@ -61,11 +61,10 @@ impl TopicName {
     }
 }
 
-/// Returns whether two topic names collide in the names of metrics, where `.` and `_` are the same
-/// (`Topic.hasCollision`).
-pub fn names_collide(a: &str, b: &str) -> bool {
-    let same = |(x, y): (u8, u8)| x == y || (matches!(x, b'.' | b'_') && matches!(y, b'.' | b'_'));
-    a.len() == b.len() && a.bytes().zip(b.bytes()).all(same)
+/// Returns a key that is equal for topic names that collide in the names of metrics, where `.` and `_` are the same
+/// (`Topic.unifyCollisionChars`).
+pub fn collision_key(name: &str) -> String {
+    name.replace('.', "_")
 }
 
 impl From<&str> for TopicName {
@@ -143,8 +142,8 @@ mod tests {
 
     #[test]
     fn dots_and_underscores_collide() {
-        assert!(names_collide("a.b", "a_b"));
-        assert!(!names_collide("a.b", "a-b"));
-        assert!(!names_collide("a.b", "a.bc"));
+        assert_eq!(collision_key("a.b"), collision_key("a_b"));
+        assert_ne!(collision_key("a.b"), collision_key("a-b"));
+        assert_ne!(collision_key("a.b"), collision_key("a.bc"));
     }
 }

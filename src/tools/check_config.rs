@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use config::{Environment, Finding, FindingKind};
+use config::{Finding, FindingKind};
+use requests::ProcessEnvironment;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -15,20 +16,6 @@ use crate::report::Report;
 pub struct CheckConfigArgs {
     /// A `server.properties`.
     file: PathBuf,
-}
-
-/// The environment of this process, for configuration providers.
-#[derive(Clone, Copy, Debug)]
-pub struct ProcessEnvironment;
-
-impl Environment for ProcessEnvironment {
-    fn variable(&self, name: &str) -> Option<String> {
-        std::env::var(name).ok()
-    }
-
-    fn file(&self, path: &str) -> Result<String, String> {
-        host::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))
-    }
 }
 
 /// The output of `ottla check-config`.

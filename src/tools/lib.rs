@@ -41,9 +41,9 @@ use std::process::ExitCode;
 
 use options::{Local, Single, WithOptions};
 
-pub use check_config::ProcessEnvironment;
 pub use completion::complete;
 pub use error::print_usage_error;
+pub use requests::ProcessEnvironment;
 
 /// The tools.
 #[derive(Debug, clap::Subcommand)]

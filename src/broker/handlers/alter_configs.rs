@@ -2,6 +2,8 @@
 //! done locally, and forwards the resources that pass to the controller (`ConfigAdminManager`). Dynamic configurations
 //! are in effect when the response is sent.
 
+use config::Settings;
+use controller::{ConfigChange, altered_configs};
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource as WholeConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
@@ -10,9 +12,11 @@ use kafka_protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use metadata::ResourceType;
+use metadata::{ConfigResource, ResourceType};
 use model::ErrorCode;
-use requests::describe_configs::ConfigError;
+use model::acl::AclOperation;
+use requests::ProcessEnvironment;
+use requests::describe_configs::{ConfigError, settings};
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::{FileSlice, Node};
@@ -25,7 +29,11 @@ impl Handle<IncrementalAlterConfigsRequest> for Node {
         mut request: IncrementalAlterConfigsRequest,
     ) -> HandlerResponse<IncrementalAlterConfigsResponse, FileSlice> {
         let key = |resource: &AlterConfigsResource| (resource.resource_type, resource.resource_name.clone());
-        let checked = self.take_rejected(&mut request.resources, key);
+        let checked = self.take_rejected(context, &mut request.resources, key, |resource, broker| {
+            let changes =
+                resource.configs.iter().map(|it| to_change(&it.name, it.config_operation, it.value.as_deref()));
+            altered_configs(broker, settings(&self.published().image, broker), &changes.collect::<Vec<_>>()).ok()
+        });
         let results = match request.resources.is_empty() {
             true => Vec::new(),
             false => self.controllers.forward_typed(context, request).await.map_or(Vec::new(), |it| it.responses),
@@ -48,7 +56,10 @@ impl Handle<AlterConfigsRequest> for Node {
         mut request: AlterConfigsRequest,
     ) -> HandlerResponse<AlterConfigsResponse, FileSlice> {
         let key = |resource: &WholeConfigsResource| (resource.resource_type, resource.resource_name.clone());
-        let checked = self.take_rejected(&mut request.resources, key);
+        let checked = self.take_rejected(context, &mut request.resources, key, |resource, broker| {
+            let changes = resource.configs.iter().map(|it| to_change(&it.name, SET, it.value.as_deref()));
+            altered_configs(broker, Settings::new(), &changes.collect::<Vec<_>>()).ok()
+        });
         let results = match request.resources.is_empty() {
             true => Vec::new(),
             false => self.controllers.forward_typed(context, request).await.map_or(Vec::new(), |it| it.responses),
@@ -62,6 +73,13 @@ impl Handle<AlterConfigsRequest> for Node {
         });
         AlterConfigsResponse::default().with_responses(responses).into()
     }
+}
+
+/// The operation of IncrementalAlterConfigs that sets a value.
+const SET: i8 = 0;
+
+fn to_change(name: &str, operation: i8, value: Option<&str>) -> ConfigChange {
+    ConfigChange { name: name.to_owned(), operation, value: value.map(str::to_owned) }
 }
 
 /// Type and name of a requested resource, and its error if this broker rejects it.
@@ -84,16 +102,46 @@ fn merge<T>(
 impl Node {
     /// Removes the resources that this broker rejects; the rest are to be forwarded to the controller. Returns the
     /// outcome of the check for every resource, in request order.
-    fn take_rejected<R>(&self, resources: &mut Vec<R>, key: impl Fn(&R) -> (i8, StrBytes)) -> Vec<CheckedResource> {
+    ///
+    /// `altered` returns the new configs of a broker resource, or `None` if the changes are malformed. Malformed,
+    /// repeated and unauthorized resources are left for the controller to reject.
+    fn take_rejected<R>(
+        &self,
+        context: &Context,
+        resources: &mut Vec<R>,
+        key: impl Fn(&R) -> (i8, StrBytes),
+        altered: impl Fn(&R, &ConfigResource) -> Option<Settings>,
+    ) -> Vec<CheckedResource> {
+        let mut to_validate = vec![String::new(), self.id().to_string()];
+        to_validate.retain(|broker| {
+            let all = resources.iter().map(&key);
+            all.filter(|(kind, name)| *kind == ResourceType::BROKER.0 && name.as_str() == broker.as_str()).count() == 1
+                && self.authorization(context).cluster_or_resource(AclOperation::AlterConfigs)
+        });
         let mut checked = Vec::with_capacity(resources.len());
         resources.retain(|resource| {
             let (kind, name) = key(resource);
-            let error = self.check_resource(ResourceType(kind), &name);
+            let error = if kind == ResourceType::BROKER.0 && to_validate.iter().any(|it| it.as_str() == name.as_str()) {
+                let configs = altered(resource, &ConfigResource::new(ResourceType::BROKER, name.as_str()));
+                configs.and_then(|configs| self.check_broker_configs(configs, !name.is_empty()))
+            } else {
+                self.check_resource(ResourceType(kind), &name)
+            };
             let is_valid = error.is_none();
             checked.push(((kind, name), error));
             is_valid
         });
         checked
+    }
+
+    /// Validates new dynamic configs against this broker's configuration, which the controller does not know.
+    fn check_broker_configs(&self, mut configs: Settings, per_broker: bool) -> Option<ConfigError> {
+        let node = self.config();
+        if let Some(error) = config::resolve_dynamic(&node, &mut configs, &ProcessEnvironment).first() {
+            return Some(ConfigError::invalid(error.plain()));
+        }
+        let error = config::validate_broker_configs(&node, &configs, per_broker).err()?;
+        Some(ConfigError(error.code, Some(error.message)))
     }
 
     fn check_resource(&self, kind: ResourceType, name: &str) -> Option<ConfigError> {

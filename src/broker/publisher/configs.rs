@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use metadata::{ConfigResource, Delta, Image, ResourceType, Topic};
+use requests::ProcessEnvironment;
 use requests::describe_configs::dynamic_configs;
 use tracing::warn;
 
@@ -74,7 +75,11 @@ impl Node {
 
     /// Applies the image's dynamic configurations of this broker and the cluster-wide defaults.
     pub fn apply_dynamic(&self, image: &Image) {
-        let (cluster, own) = dynamic_configs(image, self.id());
+        let (cluster, mut own) = dynamic_configs(image, self.id());
+        // Only sensitive keys may contain variables, and none of them has a cluster-wide default.
+        for error in config::resolve_dynamic(&self.config(), &mut own, &ProcessEnvironment) {
+            warn!(%error, "a dynamic configuration cannot be resolved and is ignored");
+        }
         match self.config().with_dynamic(&cluster, &own) {
             Err(error) => warn!(%error, "the dynamic configuration is inconsistent and is ignored"),
             Ok((config, ignored)) => {

@@ -238,3 +238,18 @@ async fn a_broker_whose_directories_are_cordoned_gets_no_partitions() {
     }
     nodes.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_validates_its_dynamic_configs_before_it_forwards_them() {
+    let nodes = Nodes::start(&["controller", "broker"]).await;
+    let port = nodes.running[1].addresses()[0].port();
+    let mut error_codes = Vec::new();
+    for (key, value) in [("cordoned.log.dirs", "/typo"), ("listener.name.x.ssl.key.password", "${absent:key}")] {
+        let config = AlterableConfig::default().with_name(name(key)).with_value(Some(name(value)));
+        let broker = AlterConfigsResource::default().with_resource_type(4).with_resource_name(name("2"));
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![broker.with_configs(vec![config])]);
+        error_codes.push(send(port, 1, request).await.responses[0].error_code);
+    }
+    nodes.stop().await;
+    assert_eq!(error_codes, [ErrorCode::InvalidRequest.code(); 2]);
+}

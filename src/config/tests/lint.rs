@@ -47,3 +47,10 @@ fn contradictions_come_last() {
     assert!(found.starts_with("Invalid : "), "{found}");
     assert_eq!(findings(""), "");
 }
+
+#[test]
+fn keys_without_effect_are_reported() {
+    for setting in ["metrics.num.samples=3", "group.coordinator.append.linger.ms=5", "listener.name.x.ssl.provider=a"] {
+        assert!(findings(setting).starts_with("NoEffect"), "{setting}");
+    }
+}

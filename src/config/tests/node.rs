@@ -62,7 +62,7 @@ fn unusable_dynamic_configs_are_ignored() {
     let broker = pairs("num.io.threads=4 node.id=9 ssl.keystore.type=PEM group.consumer.assignment.interval.ms=99999");
     let (node, ignored) = node.with_dynamic(&cluster, &broker).expect("valid");
     assert_eq!(ignored, ["listeners", "log.segment.bytes", "node.id", "ssl.keystore.type"]);
-    assert_eq!((node.server.num_io_threads, node.socket.max_connections), (4, 5));
+    assert_eq!((node.value("num.io.threads"), node.socket.max_connections), (Some(&config::Value::Whole(4)), 5));
     assert_eq!(node.groups.consumer_assignment_interval_ms, 15_000, "kept within its bounds");
 }
 
@@ -113,4 +113,27 @@ fn the_keys_of_a_listener_are_checked_like_those_of_the_node() {
     let node = node("listener.name.external.ssl.enabled.protocols=TLSv1.2").expect("valid");
     let protocols = node.listener_value("EXTERNAL", "ssl.enabled.protocols");
     assert_ne!(protocols, node.value("ssl.enabled.protocols"));
+}
+
+#[test]
+fn a_dynamic_config_that_breaks_a_rule_does_not_affect_the_others() {
+    let cluster = pairs("min.insync.replicas=2 max.connections.per.ip=0");
+    let broker = pairs("cordoned.log.dirs=/typo max.connections.per.ip.overrides=127.0.0.1:5");
+    let (node, ignored) = node("").expect("valid").with_dynamic(&cluster, &broker).expect("valid");
+    assert_eq!(ignored, ["cordoned.log.dirs"]);
+    assert_eq!((node.topics.min_insync_replicas, node.socket.max_connections_per_ip), (2, 0));
+}
+
+#[test]
+fn policies_and_custom_principal_builders_are_rejected() {
+    for key in [
+        "create.topic.policy.class.name",
+        "alter.config.policy.class.name",
+        "principal.builder.class",
+        "listener.name.x.principal.builder.class",
+    ] {
+        assert!(node(&format!("{key}=com.example.Own")).is_err_and(|error| error.plain().contains(key)), "{key}");
+    }
+    let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+    assert!(node(&format!("principal.builder.class={default}")).is_ok());
 }

@@ -7,23 +7,13 @@ use super::check_local_retention;
 use crate::layers::{Misplaced, Settings, check_dynamic_value};
 use crate::{AlterConfigError, ConfigError, NodeConfig, TopicConfig, order};
 
-/// Validates a single dynamic broker config: whether the key is dynamic at this level, its type and its validator.
-/// Unknown names are accepted, as plug-ins may define them.
-///
-/// # Errors
-/// `INVALID_REQUEST`, as from Kafka's brokers (KAFKA-13609).
-pub fn validate_broker_dynamic(name: &str, value: &str, per_broker: bool) -> Result<(), AlterConfigError> {
-    let one = Settings::from([(name.to_owned(), value.to_owned())]);
-    check_level(&one, per_broker)
-}
-
 /// Validates the complete new dynamic configs of this node (`per_broker`) or of all brokers
 /// (`DynamicBrokerConfig.validate`), by applying them to a copy of this node's configuration.
 ///
 /// # Errors
 /// `INVALID_REQUEST`, as from Kafka's brokers (KAFKA-13609).
 pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bool) -> Result<(), AlterConfigError> {
-    check_level(new, per_broker)?;
+    validate_broker_dynamic(new, per_broker)?;
     let mut layers = node.layers().clone();
     match per_broker {
         true => layers.broker = Arc::new(new.clone()),
@@ -38,7 +28,12 @@ pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bo
     })
 }
 
-fn check_level(new: &Settings, per_broker: bool) -> Result<(), AlterConfigError> {
+/// Validates each dynamic broker config by itself: whether the key is dynamic at this level, its type and its
+/// validator. Unknown names are accepted, as plug-ins may define them.
+///
+/// # Errors
+/// `INVALID_REQUEST`, as from Kafka's brokers (KAFKA-13609).
+pub fn validate_broker_dynamic(new: &Settings, per_broker: bool) -> Result<(), AlterConfigError> {
     let found = Misplaced::of(new.keys().map(String::as_str), per_broker);
     reject_names(found.read_only, "Cannot update these configs dynamically")?;
     reject_names(

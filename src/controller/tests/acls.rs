@@ -87,3 +87,21 @@ fn invalid_acls_are_rejected_one_by_one() {
         < Reply { to: Token(7), body: CreateAcls([Err(INVALID_REQUEST "Invalid resourceType ANY"), Err(INVALID_REQUEST "Invalid patternType MATCH"), Err(INVALID_REQUEST "Invalid operation ANY"), Err(INVALID_REQUEST "Invalid permissionType UNKNOWN"), Err(INVALID_REQUEST "Resource name should not be empty"), Err(INVALID_REQUEST "Could not parse principal from `alice` (no colon is present separating the principal type from the principal name)"), Ok(())]) }
     "#]].assert_eq(&script.text());
 }
+
+#[test]
+fn filters_that_match_the_same_acls_too_often_are_rejected() {
+    let mut script = old_cluster(1, 29);
+    create(&mut script, "create", 1, vec![acl(&"t".repeat(30_000), AclOperation::Read)]);
+    let all = |_| AclFilter {
+        resource_type: ResourceType::Any,
+        resource_name: None,
+        pattern_type: PatternType::Any,
+        principal: None,
+        host: None,
+        operation: AclOperation::Any,
+        permission_type: AclPermissionType::Any,
+    };
+    let event = Event::DeleteAcls((0..1_000).map(all).collect());
+    let step = script.shard.on_event(script.now, Request { to: Token(7), event });
+    assert!(step.append.is_none());
+}

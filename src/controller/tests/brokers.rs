@@ -191,3 +191,11 @@ fn a_broker_that_is_not_a_controller_has_dynamic_configs() {
         < Reply { to: Token(7), body: AlterConfigs([(ConfigResource { kind: ResourceType(4), name: "2" }, Ok(()))]) }
     "#]].assert_eq(&script.text());
 }
+
+#[test]
+fn the_configs_of_a_broker_are_not_checked_against_those_of_the_controller() {
+    let mut script = cluster(2);
+    send(&mut script, "cordon", alter(4, "2", &[("cordoned.log.dirs", 0, Some("/of-broker-2"))]));
+    let text = script.text();
+    assert!(text.contains("+ ConfigRecord"), "{text}");
+}

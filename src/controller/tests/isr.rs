@@ -137,15 +137,16 @@ fn invalid_isrs_are_rejected() {
 #[test]
 fn a_broker_in_controlled_shutdown_cannot_rejoin_the_isr() {
     let mut script = cluster(2);
-    send(&mut script, "", create(vec![assigned("t", 1, &[(0, &[1])])]));
+    send(&mut script, "", create(vec![assigned("t", 1, &[(0, &[1, 2])])]));
     let stop = BrokerHeartbeat { want_shut_down: true, ..heartbeat(&script, 1) };
     send(&mut script, "stop", Event::BrokerHeartbeat(stop));
+    assert!(script.shard.latest().brokers.get(&NodeId(1)).is_some_and(|it| it.in_controlled_shutdown && !it.fenced));
     script.text();
-    let wanted = NewIsr { isr: vec![(NodeId(1), BrokerEpoch(-1))], ..new_isr(&script, &[]) };
-    alter_isr(&mut script, 1, wanted);
+    let wanted = new_isr(&script, &[2, 1]);
+    alter_isr(&mut script, 2, wanted);
     expect![[r#"
         > alter
-        < Reply { to: Token(7), body: AlterPartition(Ok([AlterPartitionResult { topic_id: AQEBAQEBAQEBAQEBAQEBAQ, partition: 0, result: Err(INVALID_REQUEST) }])) }
+        < Reply { to: Token(7), body: AlterPartition(Ok([AlterPartitionResult { topic_id: AQEBAQEBAQEBAQEBAQEBAQ, partition: 0, result: Err(INELIGIBLE_REPLICA) }])) }
     "#]].assert_eq(&script.text());
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use metadata::records::{ConfigRecord, PartitionRecord, TopicRecord};
 use metadata::{ConfigResource, Image, Record};
-use model::{CLUSTER_METADATA, ErrorCode, NodeId, TopicName, names_collide};
+use model::{CLUSTER_METADATA, ErrorCode, NodeId, TopicName, collision_key};
 
 use super::{MAX_PARTITIONS, MAX_RECORDS, assignment, duplicate, policy};
 use crate::configs::ConfigOperation;
@@ -25,11 +25,12 @@ impl Controller {
             let error = policy("Excessively large number of partitions per request.");
             return Decision::reply(Reply::CreateTopics(Err(error)));
         }
+        let colliding = colliding(image, &wanted);
         let mut random = Random::new(request.seed);
         let mut records = Vec::new();
         let mut results = Vec::new();
         for topic in wanted {
-            let result = self.create_topic(image, topic, &mut random).map(|(created, more)| {
+            let result = self.create_topic(image, topic, &colliding, &mut random).map(|(created, more)| {
                 records.extend(more);
                 created
             });
@@ -59,9 +60,10 @@ impl Controller {
         &mut self,
         image: &Image,
         topic: &NewTopic,
+        colliding: &BTreeMap<String, TopicName>,
         random: &mut Random,
     ) -> Result<(CreatedTopic, Vec<Record>), ApiError> {
-        check_name(image, &topic.name)?;
+        check_name(image, &topic.name, colliding)?;
         let configs = self.new_configs(image, topic)?;
         let partitions = match topic.assignments.is_empty() {
             true => self.placed(image, topic, random)?,
@@ -179,7 +181,17 @@ fn assigned(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionRecord>, Api
     Ok(partitions.into_values().collect())
 }
 
-fn check_name(image: &Image, name: &str) -> Result<(), ApiError> {
+/// Returns the existing topics that the new ones collide with, by their [`collision_key`].
+fn colliding(image: &Image, topics: &[&NewTopic]) -> BTreeMap<String, TopicName> {
+    let new = topics.iter().filter(|topic| topic.name.contains(['.', '_']) && image.topic(&topic.name).is_none());
+    let mut keys: BTreeSet<String> = new.map(|topic| collision_key(&topic.name)).collect();
+    if keys.is_empty() {
+        return BTreeMap::new();
+    }
+    image.topics().filter_map(|topic| Some((keys.take(&collision_key(&topic.name))?, topic.name.clone()))).collect()
+}
+
+fn check_name(image: &Image, name: &str, colliding: &BTreeMap<String, TopicName>) -> Result<(), ApiError> {
     let invalid = |message: String| Err(ApiError::new(ErrorCode::InvalidTopicException, message));
     if image.topic(name).is_some() {
         return Err(ApiError::new(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
@@ -187,10 +199,8 @@ fn check_name(image: &Image, name: &str) -> Result<(), ApiError> {
     if let Err(why) = TopicName::check(name) {
         return invalid(why.to_string());
     }
-    if name.contains(['.', '_'])
-        && let Some(other) = image.topics().find(|topic| names_collide(&topic.name, name))
-    {
-        return invalid(format!("Topic '{name}' collides with existing topic: {}", other.name));
+    if let Some(other) = colliding.get(&collision_key(name)) {
+        return invalid(format!("Topic '{name}' collides with existing topic: {other}"));
     }
     Ok(())
 }

@@ -1,0 +1,17 @@
+//! The environment variables and files that configuration providers read.
+
+use config::Environment;
+
+/// The environment of this process, for configuration providers.
+#[derive(Clone, Copy, Debug)]
+pub struct ProcessEnvironment;
+
+impl Environment for ProcessEnvironment {
+    fn variable(&self, name: &str) -> Option<String> {
+        std::env::var(name).ok()
+    }
+
+    fn file(&self, path: &str) -> Result<String, String> {
+        host::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))
+    }
+}
