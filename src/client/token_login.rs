@@ -1,10 +1,12 @@
 //! This node's OAUTHBEARER token, refreshed before it expires (`OAuthBearerRefreshingLogin`).
 
 use std::io;
+use std::sync::Arc;
 
 use model::Timestamp;
+use parking_lot::Mutex;
 use security::bearer_login::{BearerToken, RefreshRules, TokenRequest, UnsecuredTokens};
-use tokio::sync::Mutex;
+use tokio::sync::OwnedMutexGuard;
 use tracing::{info, warn};
 
 /// Backoff in milliseconds after a failed refresh, while the current token is still valid.
@@ -27,38 +29,61 @@ pub enum TokenSource {
 pub struct TokenLogin {
     source: TokenSource,
     rules: RefreshRules,
-    /// The token and its refresh time, in milliseconds since the Unix epoch. Locked during a refresh.
+    /// The token and its refresh time, in milliseconds since the Unix epoch.
     current: Mutex<Option<(BearerToken, i64)>>,
+    /// Locked during a refresh.
+    refreshing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl TokenLogin {
     /// Creates the login without fetching a token yet.
     pub fn new(source: TokenSource, rules: RefreshRules) -> Self {
-        Self { source, rules, current: Mutex::default() }
+        Self { source, rules, current: Mutex::default(), refreshing: Arc::default() }
     }
 
-    /// Returns a valid token.
+    /// Returns a valid token. A cached one is returned at once, and refreshed in the background if that is due.
     ///
     /// # Errors
     /// No valid token could be retrieved, and the cached token is missing or has expired.
-    pub(crate) async fn token(&self) -> io::Result<String> {
-        let mut current = self.current.lock().await;
-        let now = host::clock::now();
-        if let Some((token, refresh_at_ms)) = &*current
-            && now.0 < *refresh_at_ms
-        {
-            return Ok(token.value.clone());
+    pub(crate) async fn token(self: &Arc<Self>) -> io::Result<String> {
+        if let Some((token, refresh_at_ms)) = self.cached() {
+            if host::clock::now().0 >= refresh_at_ms
+                && let Ok(guard) = Arc::clone(&self.refreshing).try_lock_owned()
+            {
+                host::task::spawn(Arc::clone(self).refresh(guard));
+            }
+            return Ok(token);
         }
+        let guard = Arc::clone(&self.refreshing).lock_owned().await;
+        if let Some((token, _)) = self.cached() {
+            return Ok(token);
+        }
+        // The task continues if the caller times out, so that the next attempt finds the token.
+        host::task::spawn(Arc::clone(self).refresh(guard)).await.map_err(io::Error::other)?
+    }
+
+    /// Returns the cached token and its refresh time, unless the token has expired.
+    fn cached(&self) -> Option<(String, i64)> {
+        let current = self.current.lock();
+        let (token, refresh_at_ms) = current.as_ref()?;
+        (host::clock::now().0 < token.expires_at_ms).then(|| (token.value.clone(), *refresh_at_ms))
+    }
+
+    /// Retrieves and caches a new token. If that fails, returns the old token while it is valid.
+    async fn refresh(self: Arc<Self>, _refreshing: OwnedMutexGuard<()>) -> io::Result<String> {
+        let now = host::clock::now();
         let reason = match self.retrieve(now).await {
             Ok(token) if token.expires_at_ms > now.0 => {
                 let random = host::random::below(1 << 20) as f64 / f64::from(1 << 20);
                 let refresh_at_ms = self.rules.refresh_at_ms(&token, now, random);
                 info!(seconds = (token.expires_at_ms - now.0) / 1_000, "this node has a new token for OAUTHBEARER");
-                return Ok(current.insert((token, refresh_at_ms)).0.value.clone());
+                return Ok(self.current.lock().insert((token, refresh_at_ms)).0.value.clone());
             }
             Ok(_) => "it has expired".to_owned(),
             Err(reason) => reason,
         };
+        let now = host::clock::now();
+        let mut current = self.current.lock();
         match &mut *current {
             Some((token, refresh_at_ms)) if now.0 < token.expires_at_ms => {
                 warn!(reason, "this node cannot replace its token for OAUTHBEARER yet");
@@ -92,7 +117,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("token");
         let rules = RefreshRules { window_factor: 0.0, window_jitter: 0.0, min_period_seconds: 0, buffer_seconds: 0 };
-        let login = TokenLogin::new(TokenSource::File(path.display().to_string()), rules);
+        let login = Arc::new(TokenLogin::new(TokenSource::File(path.display().to_string()), rules));
         let token = |seconds: i64| {
             let options = [("unsecuredLoginStringClaim_sub".to_owned(), "node".to_owned())];
             let issued_at = Timestamp(host::clock::now().0 + seconds * 1_000);
@@ -105,8 +130,28 @@ mod tests {
         std::fs::write(&path, format!("{first}\n")).unwrap();
         assert_eq!(login.token().await.unwrap(), first);
         std::fs::write(&path, &second).unwrap();
-        assert_eq!(login.token().await.unwrap(), second, "these rules replace it each time");
+        assert_eq!(login.token().await.unwrap(), first, "the refresh has only begun");
+        drop(login.refreshing.lock().await);
         std::fs::remove_file(&path).unwrap();
+        assert_eq!(login.token().await.unwrap(), second, "these rules replace it each time");
+        drop(login.refreshing.lock().await);
         assert_eq!(login.token().await.unwrap(), second, "it is still valid");
+    }
+
+    #[tokio::test]
+    async fn a_slow_endpoint_delays_no_connection_while_the_token_is_valid() {
+        // This endpoint never responds.
+        let endpoint = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/token", endpoint.local_addr().unwrap());
+        let request = TokenRequest { authorization: "Basic YTpi".to_owned(), body: String::new() };
+        let rules = RefreshRules { window_factor: 0.0, window_jitter: 0.0, min_period_seconds: 0, buffer_seconds: 0 };
+        let options = [("unsecuredLoginStringClaim_sub".to_owned(), "node".to_owned())];
+        let token = UnsecuredTokens::new(&options.into()).unwrap().token(host::clock::now());
+        let current = Mutex::new(Some((BearerToken::new(&token).unwrap(), 0)));
+        let login = Arc::new(TokenLogin { current, ..TokenLogin::new(TokenSource::Endpoint(url, request), rules) });
+        for _ in 0..2 {
+            let found = host::task::timeout(std::time::Duration::from_secs(2), login.token()).await;
+            assert_eq!(found.unwrap().unwrap(), token);
+        }
     }
 }

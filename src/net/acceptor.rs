@@ -1,11 +1,12 @@
 //! Accepts the connections of a listener (Kafka's `Acceptor`). A client counts as connected once its handshake is
-//! complete; until then only the handshake limits apply to it, and it delays no other client.
+//! complete; until then only the handshake limits and `max.connections.per.ip` apply to it.
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,19 @@ use crate::{ListenerSpec, PeerInfo, Service};
 
 /// Pause after a failed accept, as when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Maximum number of connections from one address that wait to start their handshake, as a multiple of
+/// [`Limits::max_handshakes`]. Further ones are closed.
+const QUEUE_FACTOR: usize = 10;
+
+/// The connections from one address that have not completed their handshake.
+#[derive(Default)]
+struct PendingConnections {
+    /// The number of handshakes in progress.
+    started: usize,
+    /// Connections that wait for one of these to end, with their arrival times. In the listener's backlog they
+    /// would hold up other addresses.
+    queued: VecDeque<(Stream, Instant)>,
+}
 
 /// A bound listener, and the connections whose handshake is in progress.
 pub(crate) struct Acceptor {
@@ -31,8 +45,10 @@ pub(crate) struct Acceptor {
     is_evictable: bool,
     listener: Listener,
     channel_builder: ChannelBuilder,
-    /// Handshakes in progress. Each returns `None` if it failed or timed out.
-    handshakes: JoinSet<Option<Transport>>,
+    /// Handshakes in progress. Each returns the client's address, and the connection if it succeeded. Tasks that only
+    /// delay the close of a rejected connection return `None`.
+    handshakes: JoinSet<Option<(IpAddr, Option<Transport>)>>,
+    pending: BTreeMap<IpAddr, PendingConnections>,
     /// The time until which accepting is paused by the connection rate limit.
     paused_until: Option<Instant>,
 }
@@ -49,6 +65,7 @@ impl Acceptor {
             channel_builder: spec.tls.clone().map_or(ChannelBuilder::Plaintext, ChannelBuilder::Tls),
             listener: Listener::bind(spec.address, options)?,
             handshakes: JoinSet::new(),
+            pending: BTreeMap::new(),
             paused_until: None,
         })
     }
@@ -70,12 +87,15 @@ impl Acceptor {
     /// Waits for the next connection whose handshake is complete.
     async fn next(&mut self, registry: &Registry) -> Transport {
         loop {
-            let has_room = self.handshakes.len() < registry.limits.load().max_handshakes.max(1);
+            let has_room = self.handshakes.len() < 2 * registry.limits.load().max_handshakes.max(1);
             tokio::select! {
                 biased;
                 Some(ended) = self.handshakes.join_next() => {
-                    if let Ok(Some(transport)) = ended {
-                        return transport;
+                    if let Ok(Some((ip, transport))) = ended {
+                        self.handshake_ended(ip, &registry.limits.load());
+                        if let Some(transport) = transport {
+                            return transport;
+                        }
                     }
                 }
                 accepted = accept(&self.listener, self.paused_until), if has_room => match accepted {
@@ -114,11 +134,43 @@ impl Acceptor {
             }
         }
         if self.channel_builder.has_handshake() {
-            self.start_handshake(stream, &limits);
+            self.start_or_queue_handshake(stream, registry, &limits);
             return None;
         }
         // An error means that the client has disconnected already.
         self.channel_builder.clone().handshake(stream).await.ok()
+    }
+
+    /// Starts the handshake of a new connection. Queues or closes the connection if its address is at a limit.
+    fn start_or_queue_handshake(&mut self, stream: Stream, registry: &Registry, limits: &Limits) {
+        let peer = stream.peer_addr();
+        let ip = peer.ip().to_canonical();
+        let (started, queued) = self.pending.get(&ip).map_or((0, 0), |it| (it.started, it.queued.len()));
+        if registry.connections_from(ip) as usize + started + queued >= limits.for_ip(&ip) as usize {
+            tracing::info!(listener = %self.name, %peer, "connection rejected: max.connections.per.ip is reached");
+        } else if started < limits.max_handshakes.max(1) {
+            self.pending.entry(ip).or_default().started += 1;
+            self.start_handshake(stream, limits);
+        } else if queued < QUEUE_FACTOR * limits.max_handshakes {
+            self.pending.entry(ip).or_default().queued.push_back((stream, monotonic()));
+        } else {
+            tracing::info!(listener = %self.name, %peer, "connection rejected: too many handshakes from its address");
+        }
+    }
+
+    /// Passes the slot of a handshake that has ended to the next connection from the same address, or frees it.
+    fn handshake_ended(&mut self, ip: IpAddr, limits: &Limits) {
+        let Some(pending) = self.pending.get_mut(&ip) else { return };
+        // Close connections that stayed silent in the queue, so that they do not delay clients that share the address.
+        let next = std::iter::from_fn(|| pending.queued.pop_front())
+            .find(|(stream, arrived)| arrived.elapsed_ms() < limits.handshake_ms / 20 || stream.has_unread_bytes());
+        if let Some((stream, _)) = next {
+            self.start_handshake(stream, limits);
+        } else if pending.started > 1 {
+            pending.started -= 1;
+        } else {
+            self.pending.remove(&ip);
+        }
     }
 
     fn start_handshake(&mut self, stream: Stream, limits: &Limits) {
@@ -127,14 +179,16 @@ impl Acceptor {
         let (listener, peer) = (Arc::clone(&self.name), stream.peer_addr());
         let handshake = self.channel_builder.clone().handshake(stream);
         self.handshakes.spawn(async move {
-            let result = host::task::timeout(time_limit, handshake).await;
-            match result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-                Ok(transport) => Some(transport),
-                Err(error) => {
-                    tracing::info!(%listener, %peer, %error, "connection closed: the handshake failed");
-                    None
-                }
+            // Return the address even after a panic, so that its slot is freed.
+            let result = match host::task::timeout(time_limit, host::task::catch_future_panic(handshake)).await {
+                Ok(Ok(result)) => result,
+                Ok(Err(_)) => Err(io::Error::other("it panicked")),
+                Err(_) => Err(io::ErrorKind::TimedOut.into()),
+            };
+            if let Err(error) = &result {
+                tracing::info!(%listener, %peer, %error, "connection closed: the handshake failed");
             }
+            Some((peer.ip().to_canonical(), result.ok()))
         });
     }
 

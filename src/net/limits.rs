@@ -52,8 +52,8 @@ pub struct Limits {
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
     /// The samples over which these rates are measured.
     pub connection_rate_window: quotas::Window,
-    /// Maximum number of TLS handshakes in progress per listener. They do not count as connected. At the limit the
-    /// listener accepts none until a handshake ends.
+    /// Maximum number of TLS handshakes in progress per listener and client address; further connections from that
+    /// address wait. With twice as many in total, the listener accepts no connection until a handshake ends.
     pub max_handshakes: usize,
     /// Maximum duration of a handshake. Cut to a tenth for handshakes that begin while more than half of
     /// `max_handshakes` are in progress, so that silent clients cannot keep others from connecting.

@@ -104,6 +104,11 @@ impl Registry {
         self.now.load(Relaxed)
     }
 
+    /// Returns the number of connections from an address.
+    pub(crate) fn connections_from(&self, ip: IpAddr) -> u32 {
+        self.inner.lock().by_ip.get(&ip.to_canonical()).copied().unwrap_or(0)
+    }
+
     /// Counts a new connection; `None` if its address has reached `max.connections.per.ip`.
     pub(crate) fn admit(&self, ip: IpAddr, listener: &Arc<str>, is_evictable: bool) -> Option<Slot> {
         // Count an IPv4-mapped address from a dual-stack socket as the plain IPv4 address.

@@ -105,7 +105,7 @@ impl ClientQuotas {
         let quota = find_quota(client, |user, client_id| self.limits.get(user, client_id));
         let Some((tags, quota)) = quota else { return 0 };
         let window = self.window;
-        let rate = self.rates.get(tags, now, Rate::default, |rate| rate.is_new(window, now));
+        let rate = self.rates.get(tags, client.user, now, Rate::default, |rate| rate.is_new(window, now));
         rate.map_or(0, |rate| work(rate, quota))
     }
 

@@ -1,5 +1,10 @@
 //! Quota entities, and the precedence of their quotas (`ClientQuotaManager.DefaultQuotaCallback`).
 
+use std::hash::{DefaultHasher, Hasher};
+
+/// The number of bytes of a name that are kept in [`MetricTags`].
+const MAX_NAME: usize = 200;
+
 /// The identity by which a client's quota is looked up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Client<'a> {
@@ -51,9 +56,19 @@ pub fn find_quota<'a>(
     entities.into_iter().find_map(|(user_part, client_part)| {
         let quota = quota_of(user_part, client_part)?;
         let tags = MetricTags {
-            user: (user_part != Absent).then(|| client.user.to_owned()),
-            client_id: (client_part != Absent).then(|| client.client_id.to_owned()),
+            user: (user_part != Absent).then(|| tag(client.user)),
+            client_id: (client_part != Absent).then(|| tag(client.client_id)),
         };
         Some((tags, quota))
     })
+}
+
+/// Returns a name in a bounded size. A long name is truncated, and ends with a hash that keeps it distinct.
+pub(crate) fn tag(name: &str) -> String {
+    if name.len() <= MAX_NAME {
+        return name.to_owned();
+    }
+    let mut hasher = DefaultHasher::new();
+    hasher.write(name.as_bytes());
+    format!("{}{:016x}", model::cut(name, MAX_NAME), hasher.finish())
 }

@@ -11,8 +11,9 @@
 //!
 //! Clients can make up any number of client ids, so the number of sensors is capped. A sensor that was idle for the
 //! whole window holds no state and is evicted when room is needed; Kafka keeps it for an hour, for its metrics. Once
-//! [`MAX_SENSORS`] sensors are active, additional clients are not throttled: a client that makes up that many ids
-//! evades a client-id quota anyway, and must not cause others to be throttled.
+//! [`MAX_SENSORS`] sensors are active, additional clients of users with many sensors are not throttled: a client that
+//! makes up that many ids evades a client-id quota anyway, and must not cause others to be throttled. Other users still
+//! get sensors.
 
 mod client_quotas;
 mod entity;

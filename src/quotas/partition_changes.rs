@@ -47,7 +47,7 @@ impl PartitionChangeQuotas {
         let Some((tags, quota)) = find_quota(client, quota_of) else { return Ok(0) };
         let window = self.window;
         let new = || TokenBucket::new(quota, window, now);
-        let bucket = self.buckets.get(tags, now, new, |bucket| bucket.is_full(window, now));
+        let bucket = self.buckets.get(tags, client.user, now, new, |bucket| bucket.is_full(window, now));
         let Some(bucket) = bucket else { return Ok(0) };
         bucket.refill(quota, window, now);
         let owed_ms = bucket.throttle_ms();

@@ -5,9 +5,13 @@ use std::collections::BTreeMap;
 use model::Timestamp;
 
 use crate::MetricTags;
+use crate::entity::tag;
 
-/// The maximum number of sensors per quota type: about 10 MB.
+/// The number of sensors per quota type (about 10 MB) beyond which only users with few sensors get new ones. There are
+/// never more than twice as many.
 pub const MAX_SENSORS: usize = 20_000;
+/// The number of sensors that a user may have even if others have used up [`MAX_SENSORS`].
+const RESERVED_PER_USER: usize = 1_000;
 /// Idle sensors are not evicted until there are this many sensors.
 const MIN_SENSORS: usize = 1_000;
 /// The minimum interval between sweeps for idle sensors once [`MAX_SENSORS`] is reached.
@@ -16,7 +20,10 @@ const SWEEP_MS: i64 = 1_000;
 /// Sensors by their tags.
 #[derive(Debug)]
 pub(crate) struct Sensors<S> {
-    sensors: BTreeMap<MetricTags, S>,
+    /// Each sensor, with the user whose request created it.
+    sensors: BTreeMap<MetricTags, (S, String)>,
+    /// The number of these sensors for each user.
+    by_user: BTreeMap<String, usize>,
     /// The sensor count that triggers the next sweep for idle sensors.
     sweep_at: usize,
     swept: Option<Timestamp>,
@@ -24,7 +31,7 @@ pub(crate) struct Sensors<S> {
 
 impl<S> Default for Sensors<S> {
     fn default() -> Self {
-        Self { sensors: BTreeMap::new(), sweep_at: MIN_SENSORS, swept: None }
+        Self { sensors: BTreeMap::new(), by_user: BTreeMap::new(), sweep_at: MIN_SENSORS, swept: None }
     }
 }
 
@@ -34,23 +41,38 @@ impl<S> Sensors<S> {
     pub(crate) fn get(
         &mut self,
         tags: MetricTags,
+        user: &str,
         now: Timestamp,
         new: impl FnOnce() -> S,
         is_new: impl Fn(&mut S) -> bool,
     ) -> Option<&mut S> {
         if self.sensors.len() >= self.sweep_at && !self.sensors.contains_key(&tags) {
-            if self.sensors.len() >= MAX_SENSORS && self.swept.is_some_and(|swept| now.ms_since(swept) < SWEEP_MS) {
-                return None;
+            if self.sensors.len() < MAX_SENSORS || self.swept.is_none_or(|swept| now.ms_since(swept) >= SWEEP_MS) {
+                self.sweep(now, is_new);
             }
-            self.sensors.retain(|_, sensor| !is_new(sensor));
-            // Sweep again when the count has doubled: amortized O(1) per insertion.
-            self.sweep_at = (self.sensors.len() * 2).clamp(MIN_SENSORS, MAX_SENSORS);
-            self.swept = Some(now);
-            if self.sensors.len() >= MAX_SENSORS {
+            let has_few = self.by_user.get(&tag(user)).is_none_or(|count| *count < RESERVED_PER_USER);
+            let limit = if has_few { 2 * MAX_SENSORS } else { MAX_SENSORS };
+            if self.sensors.len() >= limit {
                 return None;
             }
         }
-        Some(self.sensors.entry(tags).or_insert_with(new))
+        let (sensor, _) = self.sensors.entry(tags).or_insert_with(|| {
+            *self.by_user.entry(tag(user)).or_default() += 1;
+            (new(), tag(user))
+        });
+        Some(sensor)
+    }
+
+    /// Evicts the idle sensors.
+    fn sweep(&mut self, now: Timestamp, is_new: impl Fn(&mut S) -> bool) {
+        self.sensors.retain(|_, (sensor, _)| !is_new(sensor));
+        self.by_user.clear();
+        for (_, user) in self.sensors.values() {
+            *self.by_user.entry(user.clone()).or_default() += 1;
+        }
+        // Sweep again when the count has doubled: amortized O(1) per insertion.
+        self.sweep_at = (self.sensors.len() * 2).clamp(MIN_SENSORS, MAX_SENSORS);
+        self.swept = Some(now);
     }
 
     #[cfg(test)]

@@ -140,3 +140,23 @@ fn partitions_take_tokens() {
     assert_eq!(take(23, Strict, 1_000_000), Ok(0));
     assert_eq!(take(1, Strict, 1_000_000), Err(500));
 }
+
+#[test]
+fn a_user_with_many_client_ids_does_not_lift_the_quotas_of_others() {
+    let mut quotas = quotas(&[("<default>", "<default>", 100.0)]);
+    for id in 0..2 * MAX_SENSORS {
+        quotas.record(client("mallory", &id.to_string()), 2_000.0, Timestamp(0));
+    }
+    assert_eq!(quotas.record(client("alice", "app"), 2_000.0, Timestamp(0)), 10_000);
+}
+
+#[test]
+fn long_names_have_short_tags_that_still_differ() {
+    let tags = |end: &str| {
+        let name = "x".repeat(30_000) + end;
+        find_quota(client(&name, &name), |_, _| Some(1.0)).unwrap().0
+    };
+    let MetricTags { user, client_id } = tags("a");
+    assert!(user.unwrap().len() + client_id.unwrap().len() < 500);
+    assert_ne!(tags("a"), tags("b"));
+}

@@ -12,7 +12,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{ErrorCode, Timestamp, Uuid};
+use model::{ErrorCode, Timestamp, Uuid, cut};
 use parking_lot::Mutex;
 
 use crate::{Kind, Page};
@@ -25,6 +25,8 @@ const MAX_CLIENTS: usize = 16_384;
 const MAX_SERIES: usize = 500;
 /// The maximum number of series across all clients. Additional series are dropped.
 const MAX_TOTAL_SERIES: usize = 100_000;
+/// The maximum length in bytes of a string that a client chooses: its id, its software, a metric name, a label.
+const MAX_TEXT: usize = 200;
 /// An idle client expires after three push intervals or this many milliseconds, whichever is longer.
 const MIN_EXPIRY_MS: i64 = 60_000;
 /// The push interval of clients without a subscription, and the upper bound for all others, in milliseconds.
@@ -232,13 +234,16 @@ impl State {
     }
 
     /// Returns the client with this id. Adds it if it is new.
-    fn client(&mut self, id: Uuid, info: ClientInfo, now: Timestamp) -> &mut Client {
+    fn client(&mut self, id: Uuid, mut info: ClientInfo, now: Timestamp) -> &mut Client {
         if !self.clients.contains_key(&id) && self.clients.len() >= MAX_CLIENTS {
             let silent = self.clients.iter().min_by_key(|(_, client)| client.last_seen).map(|(id, _)| *id);
             silent.map(|id| self.clients.remove(&id));
         }
         let subscriptions = &self.subscriptions;
         let client = self.clients.entry(id).or_insert_with(|| {
+            for text in [&mut info.client_id, &mut info.software_name, &mut info.software_version] {
+                *text = cut(text, MAX_TEXT).to_owned();
+            }
             let subscription = ClientSubscription::of(id, &info, subscriptions);
             Client::new(info, subscription, now)
         });

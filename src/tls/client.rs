@@ -42,12 +42,15 @@ fn read(settings: &Settings<'_>) -> Result<Loaded<ClientConfig>, TlsError> {
     let provider = settings.provider()?;
     let builder =
         ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&settings.protocols()?)?;
-    let verifier = verifier::of_servers(trusted, checks_names, provider)?;
+    let verifier = verifier::of_servers(trusted, checks_names, provider.clone())?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
     let entry = stores::key_entry(settings)?;
     let certificate = entry.as_ref().and_then(|entry| entry.chain.first().cloned());
     let tls = match entry {
-        Some(entry) => builder.with_client_auth_cert(entry.chain, entry.key)?,
+        Some(entry) => {
+            let resolver = entry.into_resolver(&provider)?;
+            builder.with_client_cert_resolver(resolver)
+        }
         None => builder.with_no_client_auth(),
     };
     Ok(Loaded { tls: Arc::new(tls), certificate })

@@ -5,8 +5,12 @@ use std::collections::BTreeSet;
 
 use x509_cert::Certificate;
 use x509_cert::attr::AttributeTypeAndValue;
+use x509_cert::der::asn1::ObjectIdentifier;
 use x509_cert::der::{Decode, Encode, Tag, Tagged};
 use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
+
+const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 
 /// The attributes that are written by name. All others are written as an OID, with their value in hexadecimal.
 const NAMES: &[(&str, &str)] = &[
@@ -39,6 +43,17 @@ pub fn subject_alternative_names(certificate: &[u8]) -> BTreeSet<Vec<u8>> {
         extension.ok().flatten().map(|(_, names)| names.0)
     });
     names.into_iter().flatten().filter_map(|name| name.to_der().ok()).collect()
+}
+
+/// Returns the most specific common name (CN) of a DER certificate; `None` if it has a DNS subject alternative name.
+pub(crate) fn fallback_host_name(certificate: &[u8]) -> Option<String> {
+    let certificate = Certificate::from_der(certificate).ok()?;
+    let names = certificate.tbs_certificate().get_extension::<SubjectAltName>().ok()?;
+    if names.is_some_and(|(_, names)| names.0.iter().any(|name| matches!(name, GeneralName::DnsName(_)))) {
+        return None;
+    }
+    let subject = certificate.tbs_certificate().subject();
+    subject.iter().filter(|attribute| attribute.oid == COMMON_NAME).last().and_then(text)
 }
 
 fn attribute(attribute: &AttributeTypeAndValue) -> Option<String> {

@@ -50,9 +50,14 @@ fn read(settings: &Settings<'_>) -> Result<Loaded<ServerConfig>, TlsError> {
         client_auth => {
             let trusted = stores::trusted(settings)?;
             let trusted = trusted.ok_or_else(|| settings.invalid("ssl.client.auth needs a trust store"))?;
-            builder.with_client_cert_verifier(verifier::of_clients(trusted, client_auth == "required", provider)?)
+            builder.with_client_cert_verifier(verifier::of_clients(
+                trusted,
+                client_auth == "required",
+                provider.clone(),
+            )?)
         }
     };
     let certificate = entry.chain.first().cloned();
-    Ok(Loaded { tls: Arc::new(builder.with_single_cert(entry.chain, entry.key)?), certificate })
+    let resolver = entry.into_resolver(&provider)?;
+    Ok(Loaded { tls: Arc::new(builder.with_cert_resolver(resolver)), certificate })
 }

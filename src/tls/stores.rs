@@ -1,14 +1,19 @@
 //! Key stores and trust stores (`DefaultSslEngineFactory`): PEM files and values, PKCS#12 and JKS files.
 
+use std::sync::Arc;
+
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
 use pkcs8::der::asn1::OctetStringRef;
 use pkcs8::der::{Decode, Encode};
 use pkcs8::{EncryptedPrivateKeyInfoRef, ObjectIdentifier, PrivateKeyInfoRef};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use sec1::EcPrivateKey;
 use x509_cert::Certificate;
 
 use crate::settings::Settings;
+use crate::verifier::version_1;
 use crate::{TlsError, jks, pem};
 
 /// This node's private key and certificate chain.
@@ -23,6 +28,20 @@ impl KeyEntry {
     fn new(chain: Vec<CertificateDer<'static>>, key: Vec<u8>) -> Self {
         let completed = chain.first().and_then(|certificate| with_public_key(&key, certificate));
         Self { chain, key: PrivateKeyDer::Pkcs8(completed.unwrap_or(key).into()) }
+    }
+
+    /// Checks that the key belongs to the certificate, and returns both for use in handshakes.
+    pub(crate) fn into_resolver(self, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, rustls::Error> {
+        let Some(certificate) = self.chain.first().and_then(version_1) else {
+            return Ok(Arc::new(CertifiedKey::from_der(self.chain, self.key, provider)?.into()));
+        };
+        // rustls can present a version 1 certificate, but cannot parse it to compare the keys.
+        let key = provider.key_provider.load_private_key(self.key)?;
+        let expected = certificate.tbs_certificate().subject_public_key_info().to_der().ok();
+        if key.public_key().map(|found| found.to_vec()) != expected {
+            return Err(rustls::InconsistentKeys::KeyMismatch.into());
+        }
+        Ok(Arc::new(CertifiedKey::new(self.chain, key).into()))
     }
 }
 

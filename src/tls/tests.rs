@@ -193,3 +193,45 @@ async fn a_changed_certificate_is_used_without_a_restart() {
     write_certificate(&server_file, "somebody else");
     assert!(shown().await.is_err());
 }
+
+#[tokio::test]
+async fn a_version_1_certificate_is_presented_but_not_accepted() {
+    let old = config(&[("ssl.keystore.type", "PEM"), ("ssl.keystore.location", "version1.pem"), TRUST[0], TRUST[1]]);
+    let (server, client) = (ServerTls::new(&old, "TLS").unwrap(), ClientTls::new(&old, "TLS").unwrap());
+    let error = connect(&server, &client, "localhost").await.1.unwrap_err().to_string();
+    assert!(error.contains("X.509 version 1"), "{error}");
+    let required = config(&[P12[0], P12[1], TRUST[0], TRUST[1], ("ssl.client.auth", "required")]);
+    let server = ServerTls::new(&required, "TLS").unwrap();
+    let error = connect(&server, &client, "localhost").await.0.unwrap_err().to_string();
+    assert!(error.contains("X.509 version 1"), "{error}");
+}
+
+#[tokio::test]
+async fn the_common_name_is_the_host_name_of_a_certificate_without_dns_names() {
+    let stranger = ClientTls::new(&config(&TRUST), "TLS").unwrap();
+    for (common_name, alternative_name, host, is_accepted) in [
+        ("Broker.test", None, "broker.test", true),
+        ("broker.test", None, "other.test", false),
+        ("broker.test", Some("10.0.0.1"), "broker.test", true),
+        ("broker.test", Some("other.test"), "broker.test", false),
+        ("*.kafka.test", None, "a.kafka.test", true),
+        ("*.kafka.test", None, "a.b.kafka.test", false),
+        ("127.0.0.1", None, "127.0.0.1", false),
+    ] {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let names: Vec<String> = alternative_name.into_iter().map(str::to_owned).collect();
+        let mut params = rcgen::CertificateParams::new(names).unwrap();
+        params.distinguished_name.push(rcgen::DnType::CommonName, common_name);
+        let (chain, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
+        let both = config(&[
+            ("ssl.keystore.type", "PEM"),
+            ("ssl.keystore.key", key.as_str()),
+            ("ssl.keystore.certificate.chain", chain.as_str()),
+            ("ssl.truststore.type", "PEM"),
+            ("ssl.truststore.certificates", chain.as_str()),
+        ]);
+        let (server, client) = (ServerTls::new(&both, "TLS").unwrap(), ClientTls::new(&both, "TLS").unwrap());
+        assert_eq!(connect(&server, &client, host).await.1.is_ok(), is_accepted, "{common_name} for {host}");
+        assert!(connect(&server, &stranger, host).await.1.is_err(), "the certificate is not trusted");
+    }
+}

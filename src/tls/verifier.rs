@@ -10,8 +10,11 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
-use x509_cert::Certificate;
 use x509_cert::der::Decode;
+use x509_cert::ext::pkix::NameConstraints;
+use x509_cert::{Certificate, Version};
+
+use crate::distinguished_name::fallback_host_name;
 
 /// Verifies the certificates of clients, or of other nodes.
 #[derive(Debug)]
@@ -51,7 +54,41 @@ pub(crate) fn of_servers(
     Ok(Arc::new(Verifier { trusted, checks_names, chains }))
 }
 
+/// Returns the parsed certificate if it has X.509 version 1, which rustls cannot verify.
+pub(crate) fn version_1(certificate: &CertificateDer<'_>) -> Option<Certificate> {
+    Certificate::from_der(certificate).ok().filter(|it| it.tbs_certificate().version() == Version::V1)
+}
+
+fn version_1_error() -> Error {
+    let reason = "the peer's certificate has X.509 version 1, which is not supported: issue it again as version 3, \
+                  for example with a subjectAltName in `openssl x509 -req -extfile`";
+    Error::General(reason.to_owned())
+}
+
 impl<V: ?Sized> Verifier<V> {
+    /// Returns true if a certificate without DNS names has the host name as its common name (Java's `HostnameChecker`).
+    fn matches_common_name(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+    ) -> bool {
+        let (ServerName::DnsName(host), Some(common_name)) = (name, fallback_host_name(certificate)) else {
+            return false;
+        };
+        let host: &str = host.as_ref();
+        let is_match = match common_name.strip_prefix("*.") {
+            Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
+            None => host.eq_ignore_ascii_case(&common_name),
+        };
+        // rustls does not apply name constraints to common names, so a constrained CA could use one to name any host.
+        let is_unconstrained = |issuer: &CertificateDer<'_>| {
+            Certificate::from_der(issuer)
+                .is_ok_and(|it| matches!(it.tbs_certificate().get_extension::<NameConstraints>(), Ok(None)))
+        };
+        is_match && intermediates.iter().all(is_unconstrained) && self.trusted.iter().all(is_unconstrained)
+    }
+
     /// Returns true if the certificate is in the trust store, and has not expired.
     fn is_trusted(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
         let is_valid = |certificate: &Certificate| {
@@ -80,6 +117,7 @@ impl ClientCertVerifier for Verifier<dyn ClientCertVerifier> {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         match self.chains.verify_client_cert(certificate, intermediates, now) {
+            Err(_) if version_1(certificate).is_some() => Err(version_1_error()),
             Err(_) if self.is_trusted(certificate, now) => Ok(ClientCertVerified::assertion()),
             result => result,
         }
@@ -118,13 +156,15 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         use CertificateError::{NotValidForName, NotValidForNameContext};
+        let needs_alt_name = || self.checks_names && !self.matches_common_name(certificate, intermediates, name);
         match self.chains.verify_server_cert(certificate, intermediates, name, ocsp_response, now) {
             // Safe to accept: the name is checked after the chain, so a name error means that the chain is valid.
-            Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) if !self.checks_names => {
+            Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) if !needs_alt_name() => {
                 Ok(ServerCertVerified::assertion())
             }
+            Err(_) if version_1(certificate).is_some() => Err(version_1_error()),
             Err(_) if self.is_trusted(certificate, now) => {
-                if self.checks_names {
+                if needs_alt_name() {
                     let parsed = rustls::server::ParsedCertificate::try_from(certificate)?;
                     rustls::client::verify_server_name(&parsed, name)?;
                 }

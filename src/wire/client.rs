@@ -226,7 +226,7 @@ pub fn decode_response<R: ClientRequest>(
     if header.correlation_id != correlation_id {
         return Err(InvalidResponse::Correlation { expected: correlation_id, found: header.correlation_id });
     }
-    guard::check(R::RESPONSE_SHAPE, version, &frame)?;
+    guard::check_response(R::RESPONSE_SHAPE, version, &frame)?;
     R::Response::decode(&mut frame, version).map_err(content)
 }
 
@@ -316,5 +316,20 @@ mod tests {
         let (length, rest) = frame.split_at(4);
         assert_eq!(i32::from_be_bytes(length.try_into().unwrap()) as usize, rest.len());
         assert_eq!(rest[..8], [0, 1, 0, FetchRequest::VERSION as u8, 0, 0, 0, 5]);
+    }
+
+    #[test]
+    fn a_response_may_have_more_entries_than_a_request() {
+        use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+        use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
+        let replicas = vec![BrokerId(1), BrokerId(2), BrokerId(3)];
+        let partition =
+            MetadataResponsePartition::default().with_replica_nodes(replicas.clone()).with_isr_nodes(replicas);
+        let topic = MetadataResponseTopic::default().with_partitions(vec![partition; 40_000]);
+        let mut frame = BytesMut::new();
+        ResponseHeader::default().with_correlation_id(7).encode(&mut frame, 1).unwrap();
+        MetadataResponse::default().with_topics(vec![topic]).encode(&mut frame, MetadataRequest::VERSION).unwrap();
+        let read = decode_response::<MetadataRequest>(frame.freeze(), MetadataRequest::VERSION, 7).unwrap();
+        assert_eq!(read.topics[0].partitions.len(), 40_000);
     }
 }

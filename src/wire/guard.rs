@@ -17,6 +17,9 @@ pub enum Malformed {
     /// A negative length other than -1, or a length prefix longer than five bytes.
     #[error("invalid length")]
     Length,
+    /// A string in a request is longer than the limit.
+    #[error("a string of {0} bytes exceeds the limit of 32767")]
+    LongString(usize),
     /// More entries (array elements and tagged fields) than the limit.
     #[error("more than {0} array elements and tagged fields")]
     TooMany(usize),
@@ -25,9 +28,12 @@ pub enum Malformed {
     Tag(u32),
 }
 
-/// Maximum number of entries (array elements and tagged fields) in a request or response. An entry of a few bytes on
-/// the wire takes hundreds in memory.
+/// Maximum number of entries (array elements and tagged fields) in a request. An entry of a few bytes on the wire takes
+/// hundreds in memory.
 pub const MAX_ENTRIES: usize = 250_000;
+
+/// Maximum length of a string in bytes. As in Kafka, it also applies to compact strings, whose prefix could hold more.
+pub(crate) const MAX_STRING: usize = i16::MAX as usize;
 
 /// The layout of a message.
 #[derive(Debug)]
@@ -139,11 +145,17 @@ macro_rules! kind {
 
 pub(super) use {field, fields, kind, shapes};
 
-/// Checks `body` against the layout at this version; returns the number of entries.
+/// Checks the body of a request against the layout at this version; returns the number of entries.
 pub fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<usize, Malformed> {
-    let mut walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0 };
+    let mut walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0, is_request: true };
     walk.group(shape.fields)?;
     Ok(walk.entries)
+}
+
+/// Checks the body of a response. Its entries are not limited, because their number grows with the cluster.
+pub(crate) fn check_response(shape: &Shape, version: i16, body: &[u8]) -> Result<(), Malformed> {
+    let mut walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0, is_request: false };
+    walk.group(shape.fields)
 }
 
 #[derive(Clone, Copy)]
@@ -152,6 +164,8 @@ struct Walk<'a> {
     version: i16,
     flexible: bool,
     entries: usize,
+    /// True if [`MAX_ENTRIES`] and [`MAX_STRING`] apply.
+    is_request: bool,
 }
 
 impl Walk<'_> {
@@ -205,13 +219,16 @@ impl Walk<'_> {
 
     fn entry(&mut self) -> Result<(), Malformed> {
         self.entries += 1;
-        if self.entries > MAX_ENTRIES { Err(Malformed::TooMany(MAX_ENTRIES)) } else { Ok(()) }
+        if self.entries > MAX_ENTRIES && self.is_request { Err(Malformed::TooMany(MAX_ENTRIES)) } else { Ok(()) }
     }
 
     fn one(&mut self, kind: &Kind) -> Result<(), Malformed> {
         match kind {
             Kind::Fixed(n) => self.skip(*n),
-            Kind::Text => self.length(false)?.map_or(Ok(()), |n| self.skip(n)),
+            Kind::Text => match self.length(false)?.unwrap_or(0) {
+                n if n > MAX_STRING && self.is_request => Err(Malformed::LongString(n)),
+                n => self.skip(n),
+            },
             Kind::Blob => self.length(true)?.map_or(Ok(()), |n| self.skip(n)),
             Kind::ArrayOf(element) => {
                 let length = self.length(true)?.unwrap_or(0);
@@ -292,5 +309,16 @@ mod tests {
         // DescribeCluster v2: three one-byte fields, then one unknown tagged field of two bytes.
         assert_eq!(check(&request_shapes::DescribeCluster, 2, &[0, 1, 0, 1, 99, 2, 7, 7]), Ok(1));
         assert_eq!(check(&request_shapes::DescribeCluster, 2, &[0, 1, 0, 1, 99, 3, 7, 7]), Err(Malformed::Truncated));
+    }
+
+    #[test]
+    fn compact_strings_are_limited_to_32767_bytes() {
+        // FindCoordinator v3: a key, its type, no tags.
+        let body = |prefix: [u8; 3], key: Vec<u8>| [prefix.to_vec(), key, vec![0, 0]].concat();
+        let shape = &request_shapes::FindCoordinator;
+        assert_eq!(check(shape, 3, &body([0x80, 0x80, 2], vec![b'x'; 32_767])), Ok(0));
+        assert!(check(shape, 3, &body([0x81, 0x80, 2], vec![b'x'; 32_768])).is_err());
+        // Each invalid byte is replaced with three bytes.
+        assert!(replace_invalid_utf8(shape, 3, &body([0x80, 0x80, 2], vec![0xff; 32_767])).is_none());
     }
 }

@@ -8,7 +8,10 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::DefaultPrincipalData;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use model::{KafkaPrincipal, SecurityProtocol};
+use model::{KafkaPrincipal, SecurityProtocol, cut};
+
+/// The name and the version of a client's software are each truncated to this many bytes.
+const MAX_SOFTWARE: usize = 200;
 
 /// The client of a connection. Authentication does not modify a session: it installs a clone with the new principal,
 /// and requests in flight keep the old session.
@@ -62,7 +65,7 @@ impl Session {
 
     /// Keeps the name and version of the client's software, from its first ApiVersions request.
     pub fn set_software(&self, name: &str, version: &str) {
-        self.software.get_or_init(|| (name.to_owned(), version.to_owned()));
+        self.software.get_or_init(|| (cut(name, MAX_SOFTWARE).to_owned(), cut(version, MAX_SOFTWARE).to_owned()));
     }
 
     /// Returns the name and version of the client's software; empty if it did not send them.
@@ -133,5 +136,14 @@ mod tests {
         assert_eq!(decode_principal(encoded.clone()), Some((KafkaPrincipal::anonymous(), false)));
         assert_eq!(decode_principal(encoded.slice(..9)), None);
         assert_eq!(decode_principal(Bytes::from_static(b"\0\x01\x05User\x02a\0\0")), None);
+    }
+
+    #[test]
+    fn long_software_names_are_truncated() {
+        let session = Session::new([10, 0, 0, 7].into(), "A".into(), SecurityProtocol::Ssl);
+        let long = "x".repeat(30_000);
+        session.set_software(&long, &long);
+        let (name, version) = session.software();
+        assert_eq!((name.len(), version.len()), (200, 200));
     }
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::ApiKey;
 
-use crate::guard::Shape;
+use crate::guard::{MAX_ENTRIES, MAX_STRING, Shape};
 use crate::text;
 
 /// An API that the node supports.
@@ -48,7 +48,7 @@ pub struct Header {
 /// Why a request header is rejected. Its connection is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
-    /// The frame ends inside its header.
+    /// The frame ends inside its header, or the header has too many tagged fields.
     #[error("the request header is malformed")]
     Malformed,
     /// The API does not exist or is not supported.
@@ -87,10 +87,10 @@ impl Header {
                 }
                 let text = frame.split_to(length);
                 // Some clients send `client.id` in whatever encoding their configuration file has. Replace invalid
-                // UTF-8, as Kafka does.
+                // UTF-8, as Kafka does. That makes the id longer, so truncate it to a length that can be encoded.
                 match text::java(&text) {
                     Cow::Borrowed(_) => Some(text),
-                    Cow::Owned(valid_utf8) => Some(valid_utf8.into()),
+                    Cow::Owned(valid_utf8) => Some(model::cut(&valid_utf8, MAX_STRING).to_owned().into()),
                 }
             }
         };
@@ -102,7 +102,11 @@ impl Header {
 }
 
 fn skip_tags(frame: &mut Bytes) -> Result<(), HeaderError> {
-    for _ in 0..varint(frame)? {
+    let count = varint(frame)? as usize;
+    if count > MAX_ENTRIES {
+        return Err(HeaderError::Malformed);
+    }
+    for _ in 0..count {
         let (_tag, size) = (varint(frame)?, varint(frame)? as usize);
         if frame.len() < size {
             return Err(HeaderError::Malformed);
@@ -206,5 +210,19 @@ mod tests {
     fn produce_is_advertised_from_version_0() {
         assert_eq!(APIS[1].advertised_min(), 0);
         assert_eq!(APIS[0].advertised_min(), 0);
+    }
+
+    #[test]
+    fn a_client_id_does_not_grow_beyond_the_limit_for_strings() {
+        let frame: Vec<u8> = [vec![0, 18, 0, 0, 0, 0, 0, 9, 0x7f, 0xff], vec![0xff; 32_767]].concat();
+        let header = Header::decode(APIS, &mut Bytes::from(frame)).unwrap();
+        assert_eq!(header.client_id.unwrap().len(), 32_766);
+    }
+
+    #[test]
+    fn the_tagged_fields_of_a_header_are_limited() {
+        // 2^18 empty fields of two bytes each.
+        let frame: Vec<u8> = [vec![0, 18, 0, 3, 0, 0, 0, 9, 0, 0, 0x80, 0x80, 0x10], vec![0; 2 << 18]].concat();
+        assert_eq!(Header::decode(APIS, &mut Bytes::from(frame)).unwrap_err(), HeaderError::Malformed);
     }
 }

@@ -58,6 +58,11 @@ impl Stream {
         self.inner.local_addr().map(canonical)
     }
 
+    /// Returns true if bytes have arrived that were not read yet. Does not wait.
+    pub fn has_unread_bytes(&self) -> bool {
+        matches!(SockRef::from(&self.inner).peek(&mut [std::mem::MaybeUninit::uninit()]), Ok(1..))
+    }
+
     /// Converts the stream to tokio's I/O traits, for use by a protocol library such as an HTTP server.
     pub fn into_io(self) -> impl AsyncRead + AsyncWrite + Send + Unpin + 'static {
         self.inner

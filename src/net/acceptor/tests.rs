@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes};
 use host::clock::monotonic;
 use host::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 
 use super::*;
 use crate::transport::scrambled::{HELLO, scramble};
@@ -108,8 +108,40 @@ async fn silent_clients_cannot_keep_others_out() {
     let mut honest = server.client(&[HELLO]).await;
     send(&mut honest, b"hello").await;
     assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
-    // The last three silent clients occupy the remaining handshake slot in turn, for a second each.
-    assert!((3_000..4_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
+    // The fourth silent client has the last handshake slot for a second. The two queued behind it are then closed.
+    assert!((1_000..3_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs a second loopback address")]
+async fn silent_clients_do_not_delay_clients_from_other_addresses() {
+    let server = serve(Limits { max_handshakes: 2, handshake_ms: 600_000, ..Limits::default() }, vec![]);
+    let mut silent = Vec::new();
+    for _ in 0..30 {
+        silent.push(server.client(&[]).await);
+    }
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind((Ipv4Addr::new(127, 0, 0, 2), 0).into()).unwrap();
+    let mut honest = socket.connect(server.address).await.unwrap();
+    honest.write_all(&[HELLO]).await.unwrap();
+    send(&mut honest, b"hello").await;
+    let response = host::task::timeout(Duration::from_secs(4), receive(&mut honest, 9)).await;
+    assert_eq!(response.unwrap(), b"\0\0\0\x05hello");
+    assert!(is_closed(silent.last_mut().unwrap()).await, "too many connections of its address wait");
+}
+
+#[tokio::test]
+async fn handshakes_count_towards_the_limit_of_their_address() {
+    let server = serve(Limits { max_connections_per_ip: 2, ..Limits::default() }, vec![]);
+    let mut first_bytes = *b"?\0\0\0\x05hello";
+    scramble(&mut first_bytes);
+    first_bytes[0] = HELLO;
+    let mut connected = server.client(&first_bytes).await;
+    assert_eq!(receive(&mut connected, 9).await, b"\0\0\0\x05hello");
+    let mut slow = server.client(&[]).await;
+    assert!(is_closed(&mut server.client(&first_bytes).await).await);
+    slow.write_all(&first_bytes).await.unwrap();
+    assert_eq!(receive(&mut slow, 9).await, b"\0\0\0\x05hello");
 }
 
 #[tokio::test]

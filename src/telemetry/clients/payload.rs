@@ -8,13 +8,13 @@ use std::borrow::Cow;
 use model::batch::Compression;
 use model::batch::compression::decompress;
 
-use super::{MAX_SERIES, Push};
+use super::{MAX_SERIES, MAX_TEXT, Push};
 use crate::Kind;
 
 /// The maximum size of a decompressed payload, as a multiple of `telemetry.max.bytes`.
 const MAX_EXPANSION: usize = 10;
-/// The maximum length of a name or label, in characters.
-const MAX_TEXT: usize = 200;
+/// The maximum total size of the label names and values of a data point. Data points with more are dropped.
+const MAX_LABEL_BYTES: usize = 600;
 /// The maximum number of labels per data point. Data points with more are dropped.
 const MAX_LABELS: usize = 16;
 /// `AggregationTemporality.DELTA`.
@@ -99,7 +99,7 @@ fn read_metric(metric: &[u8], points: &mut Vec<DataPoint>) -> Option<()> {
 type Labels = Vec<(String, String)>;
 
 /// Returns the labels and the value of a `NumberDataPoint`. Returns `None` if it is malformed, and `Some(None)` if it
-/// has no value or too many labels.
+/// has no value, or if its labels are too many or too large.
 fn read_point(point: &[u8]) -> Option<Option<(Labels, f64)>> {
     let (mut value, mut labels, mut count) = (None, Labels::new(), 0);
     for_each_field(point, |field| {
@@ -120,7 +120,8 @@ fn read_point(point: &[u8]) -> Option<Option<(Labels, f64)>> {
     labels.retain(|(name, _)| !["", "client_id", "client_instance_id"].contains(&name.as_str()));
     labels.sort();
     labels.dedup_by(|a, b| a.0 == b.0);
-    Some(value.filter(|_| count <= MAX_LABELS).map(|value| (labels, value)))
+    let bytes: usize = labels.iter().map(|(name, text)| name.len() + text.len()).sum();
+    Some(value.filter(|_| count <= MAX_LABELS && bytes <= MAX_LABEL_BYTES).map(|value| (labels, value)))
 }
 
 /// Returns the name and the value of a `KeyValue`.
@@ -132,7 +133,7 @@ fn read_attribute(attribute: &[u8]) -> Option<(String, String)> {
             (2, Value::Bytes(any)) => for_each_field(any, |field| {
                 match field {
                     (1, Value::Bytes(string)) => {
-                        text = String::from_utf8_lossy(string).chars().take(MAX_TEXT).collect();
+                        text = model::cut(&String::from_utf8_lossy(string), MAX_TEXT).to_owned();
                     }
                     (2, Value::Number(flag)) => text = (flag != 0).to_string(),
                     (3, Value::Number(number)) => text = number.cast_signed().to_string(),

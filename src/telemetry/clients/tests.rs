@@ -134,3 +134,22 @@ fn a_client_may_have_only_so_many_series_and_labels() {
     assert_eq!(text.lines().filter(|line| !line.starts_with('#')).count(), MAX_SERIES);
     assert!(!text.contains("label0"));
 }
+
+#[test]
+fn a_client_cannot_make_the_lines_of_the_page_long() {
+    let telemetry = subscribed("client_id=x.*");
+    let long = || "x".repeat(30_000);
+    let info = ClientInfo { client_id: long(), software_name: long(), software_version: long(), ..info() };
+    let subscription = telemetry.subscription(ID, info.clone(), Timestamp(0)).unwrap();
+    let names: Vec<String> = (0..16).map(|number| format!("a{number}{}", long())).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let gauge = [field(1, &point(1.0, &names)), field(1, &point(1.0, &names[..1]))].concat();
+    let bytes = payload(&field(2, &[field(1, b"x"), field(5, &gauge)].concat()));
+    assert_eq!(telemetry.push(ID, info, push(&subscription, &bytes), Timestamp(0)), Ok(()));
+    let mut page = Page::default();
+    telemetry.write(&mut page, Timestamp(0));
+    let longest = page.into_text().lines().map(str::len).max().unwrap();
+    assert!(longest < 1_000, "{longest}");
+    let kept = telemetry.reports(Timestamp(0)).remove(0).info;
+    assert_eq!((kept.software_name.len(), kept.software_version.len()), (200, 200));
+}

@@ -3,14 +3,11 @@
 
 use crate::text;
 
-use super::{Field, Kind, Malformed, Shape, Walk};
-
-/// Maximum length of a string with a two-byte length prefix.
-const LONGEST: usize = i16::MAX as usize;
+use super::{Field, Kind, MAX_STRING, Malformed, Shape, Walk};
 
 /// Returns the request with all its strings made valid UTF-8; `None` if they already were, or if one becomes too long.
 pub fn replace_invalid_utf8(shape: &Shape, version: i16, body: &[u8]) -> Option<Vec<u8>> {
-    let walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0 };
+    let walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0, is_request: true };
     let mut replacer = Replacer { walk, out: Vec::with_capacity(body.len() + 64), replacements: 0 };
     replacer.group(shape.fields).ok()?;
     replacer.out.extend_from_slice(replacer.walk.rest);
@@ -52,12 +49,13 @@ impl<'a> Replacer<'a> {
             return Ok(());
         }
         let text = text::java(text);
+        if text.len() > MAX_STRING {
+            return Err(Malformed::LongString(text.len()));
+        }
         if self.walk.flexible {
             self.varint(text.len() + 1);
-        } else if text.len() <= LONGEST {
-            self.out.extend((text.len() as i16).to_be_bytes());
         } else {
-            return Err(Malformed::Length);
+            self.out.extend((text.len() as i16).to_be_bytes());
         }
         self.out.extend_from_slice(text.as_bytes());
         self.replacements += 1;
