@@ -7,7 +7,7 @@ use model::NodeId;
 use quorum::FormatError;
 
 use crate::args::Container;
-use crate::{Failure, serve};
+use crate::{Failure, jaas_file, serve};
 
 /// The cluster id that `apache/kafka` uses if CLUSTER_ID is not set.
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
@@ -16,8 +16,8 @@ const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 /// mounted there.
 const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
 
-/// Formats any unformatted log directories, and runs the node.
-pub fn container(args: &Container) -> Result<(), Failure> {
+/// Formats any unformatted log directories, and runs the node. `overrides` take precedence over the variables.
+pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> {
     let mounted = match host::fs::exists(&args.mounted) {
         true => host::fs::read(&args.mounted).with_context(|| format!("{} cannot be read", args.mounted.display()))?,
         false => Vec::new(),
@@ -29,11 +29,15 @@ pub fn container(args: &Container) -> Result<(), Failure> {
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let settings = config::container_settings(variables, &config::decode_properties(&mounted), log_dir);
-    let settings = settings.map_err(invalid)?;
+    let mut settings = settings.map_err(invalid)?;
+    for text in overrides {
+        settings.extend([config::parse_override(text).map_err(invalid)?]);
+    }
     if args.print {
         print(&settings);
         return Ok(());
     }
+    jaas_file::apply(&mut settings).map_err(Failure::InvalidUsage)?;
     let config = serve::resolve(settings).map_err(invalid)?;
     let cluster_id = std::env::var("CLUSTER_ID").ok().filter(|id| !id.is_empty());
     let cluster_id = cluster_id.as_deref().unwrap_or(CLUSTER_ID);

@@ -56,7 +56,9 @@ fn main() -> ExitCode {
             serve::serve(serve.config.as_deref(), &with_pages(overrides, metrics, console))
         }
         Some(Command::Format(format)) => format::format(format),
-        Some(Command::Container(container)) => container::container(&container),
+        Some(Command::Container(container)) => {
+            container::container(&container, &with_pages(args.overrides, args.metrics, args.console))
+        }
         Some(Command::Tool(tool)) => return tool.run(),
         Some(Command::KafkaTopics(topics)) => kafka_tools::topics(&topics),
         Some(Command::KafkaBrokerApiVersions(bootstrap)) => kafka_tools::api_versions(&bootstrap),

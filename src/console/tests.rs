@@ -160,10 +160,8 @@ async fn offsets_are_reset_only_after_confirmation() {
     running.stop().await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_open_transaction_is_shown_and_aborted() {
-    let (_dir, running, console) = start(&[]).await;
-    let mut cluster = console.connect(None).await.ok().unwrap();
+/// Leaves a transaction open, with records in a new topic.
+async fn begin_transaction(cluster: &mut Cluster) {
     let id = StrBytes::from_static_str(TRANSACTIONAL_ID);
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(id.into()))
@@ -179,11 +177,40 @@ async fn an_open_transaction_is_shown_and_aborted() {
         is_transactional: true,
         ..BatchSettings::default()
     };
-    write_batch(&mut cluster, "orders", &[("1", "first"), ("2", "second")], settings).await;
-    let (_, page) = get(&console, self::request("/transactions", &[], None)).await;
+    write_batch(cluster, "orders", &[("1", "first"), ("2", "second")], settings).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_live_transaction_with_a_hidden_id_is_not_shown_as_hanging() {
+    let settings = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+        ("transaction.state.log.num.partitions", "1"),
+    ];
+    let (_dir, running, console) = start(&settings).await;
+    let mut cluster = console.connect(None).await.ok().unwrap();
+    begin_transaction(&mut cluster).await;
+    // An ACL for one user hides the transactional id from all others.
+    let fields = [("principal", "User:bob"), ("operation", "Describe"), ("resource", "transactional-id:payments")];
+    assert!(send(&console, "/allow", &fields).await.contains("added"));
+    let started = host::clock::monotonic();
+    while !tools::queries::transactions(&mut cluster).await.unwrap().is_empty() {
+        assert!(started.elapsed_ms() < 10_000);
+    }
+    let (_, page) = get(&console, request("/transactions", &[], None)).await;
+    assert!(page.contains("orders") && !page.contains("hanging") && !page.contains("/abort"), "{page}");
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_open_transaction_is_shown_and_aborted() {
+    let (_dir, running, console) = start(&[]).await;
+    let mut cluster = console.connect(None).await.ok().unwrap();
+    begin_transaction(&mut cluster).await;
+    let (_, page) = get(&console, request("/transactions", &[], None)).await;
     assert!(page.contains("/terminate?id=payments") && !page.contains("hanging"), "{page}");
     assert!(send(&console, "/terminate", &[("id", TRANSACTIONAL_ID)]).await.contains("payments: terminated"));
-    let (_, page) = get(&console, self::request("/transactions", &[], None)).await;
+    let (_, page) = get(&console, request("/transactions", &[], None)).await;
     assert!(page.contains("No open transaction"), "{page}");
     running.stop().await.unwrap();
 }

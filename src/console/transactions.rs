@@ -38,6 +38,7 @@ fn table(transactions: &[BlockingTransaction]) -> Markup {
         let producer = &transaction.producer;
         let (partition, offset) = (producer.partition.to_string(), producer.start_offset.unwrap_or_default());
         let id = transaction.transactional_id.as_deref();
+        let is_hanging = transaction.is_hanging();
         let address = match id {
             Some(id) => link("/terminate", &[("id", id)]),
             None => {
@@ -52,11 +53,14 @@ fn table(transactions: &[BlockingTransaction]) -> Markup {
             html! {
                 @match id {
                     Some(id) => (id),
-                    None => { span.bad { "hanging" } " " span.quiet { "producer " (producer.producer_id) } }
+                    None => {
+                        @if is_hanging { span.bad { "hanging" } } @else { "unknown, or hidden by ACLs" }
+                        " " span.quiet { "producer " (producer.producer_id) }
+                    }
                 }
             },
             html! { (layout::time(producer.last_timestamp_ms)) },
-            html! { a href=(address) { "Abort…" } },
+            html! { @if id.is_some() || is_hanging { a href=(address) { "Abort…" } } },
         ]
     };
     layout::table(columns, transactions.iter().map(row))

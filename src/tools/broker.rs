@@ -73,7 +73,7 @@ pub async fn brokers(cluster: &mut Cluster) -> Result<Vec<ListedBroker>, ToolErr
     let request = DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
     let response = cluster.call(&request).await?;
     error::check(response.error_code, response.error_message.as_deref())?;
-    let partitions = state::read(cluster, None).await?;
+    let partitions = state::read_metadata(cluster, None).await?;
     let mut brokers = Vec::new();
     for broker in response.brokers {
         let id = broker.broker_id.0;

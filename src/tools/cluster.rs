@@ -81,11 +81,13 @@ impl Cluster {
     /// No broker can be reached or responds in time, or they support no common version.
     pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
         match call(&mut self.bootstrap, request).await {
-            Err(ToolError::Connection(_)) if self.bootstrap.is_broken() => {
+            Err(error @ ToolError::Connection(_)) => {
+                // Reconnect after a timeout too: later requests would have to wait for the missing response.
+                let is_broken = self.bootstrap.is_broken();
                 let brokers = self.brokers.values().map(|(host, port)| format!("{host}:{port}"));
                 let addresses: Vec<String> = self.addresses.iter().cloned().chain(brokers).collect();
                 self.bootstrap = connect_to_first(&addresses, &self.channel).await?;
-                call(&mut self.bootstrap, request).await
+                if is_broken { call(&mut self.bootstrap, request).await } else { Err(error) }
             }
             response => response,
         }

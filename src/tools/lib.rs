@@ -31,6 +31,8 @@ mod quota;
 mod report;
 #[cfg(test)]
 mod schemas;
+#[cfg(test)]
+mod tests;
 mod time;
 mod token;
 mod topic;

@@ -62,10 +62,17 @@ impl Selection {
     /// # Errors
     /// A topic or partition does not exist, or `--partition` is used with several topics.
     pub async fn read(&self, cluster: &mut Cluster) -> Result<Vec<PartitionState>, ToolError> {
+        let mut partitions = self.read_metadata(cluster).await?;
+        state::add_reassignments(cluster, &mut partitions).await?;
+        Ok(partitions)
+    }
+
+    /// Returns the selected partitions without their reassignments.
+    async fn read_metadata(&self, cluster: &mut Cluster) -> Result<Vec<PartitionState>, ToolError> {
         if self.topic.len() > 1 && !self.partition.is_empty() {
             return Err(ToolError::Usage("--partition needs exactly one --topic".to_owned()));
         }
-        let mut partitions = state::read(cluster, (!self.topic.is_empty()).then_some(&self.topic)).await?;
+        let mut partitions = state::read_metadata(cluster, (!self.topic.is_empty()).then_some(&self.topic)).await?;
         if let Some(missing) = self.partition.iter().find(|id| !partitions.iter().any(|it| it.partition == **id)) {
             return Err(ToolError::Usage(format!("topic {} has no partition {missing}", joined(&self.topic))));
         }
@@ -100,7 +107,13 @@ pub struct PartitionList {
 }
 
 async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, ToolError> {
-    let mut partitions = args.selection.read(cluster).await?;
+    let mut partitions = args.selection.read_metadata(cluster).await?;
+    match state::add_reassignments(cluster, &mut partitions).await {
+        Err(error) if error.is_transient() && !args.reassigning => {
+            eprintln!("reassignments are not shown, because no active controller responds: {error}");
+        }
+        result => result?,
+    }
     partitions.retain(|partition| {
         args.broker.is_none_or(|id| partition.replicas.contains(&id))
             && (!args.under_replicated || !partition.lagging().is_empty())

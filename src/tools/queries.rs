@@ -17,7 +17,7 @@ pub use crate::group::lag::{first_unread_timestamps, lags};
 pub use crate::group::list::{ListedGroup, groups};
 pub use crate::options::Options;
 pub use crate::partition::progress::percent_copied;
-pub use crate::partition::state::{PartitionState, read as partitions, reassignments};
+pub use crate::partition::state::{PartitionState, read_for_display as partitions, reassignments};
 pub use crate::report::Report;
 pub use crate::time::format_datetime;
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};

@@ -1,5 +1,7 @@
 //! `ottla user`: SCRAM users (`ConfigCommand --entity-type users`, KIP-554).
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -130,7 +132,7 @@ async fn set(cluster: &mut Cluster, args: SetArgs) -> Result<Report, ToolError> 
         .with_iterations(args.iterations)
         .with_salt(salt.into())
         .with_salted_password(salted.0);
-    alter(cluster, &AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]), "set").await
+    alter(cluster, vec![AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion])], "set").await
 }
 
 async fn delete(
@@ -138,24 +140,35 @@ async fn delete(
     users: &[String],
     mechanism: Option<ScramMechanism>,
 ) -> Result<Report, ToolError> {
-    let mut deletions = Vec::new();
+    // A request may name each user only once, so each mechanism needs its own request.
+    let mut requests = BTreeMap::<i8, AlterUserScramCredentialsRequest>::new();
     for user in read(cluster, users).await? {
         if mechanism.is_none_or(|mechanism| mechanism as i8 == user.id) {
-            deletions.push(ScramCredentialDeletion::default().with_name(string(&user.name)).with_mechanism(user.id));
+            let deletion = ScramCredentialDeletion::default().with_name(string(&user.name)).with_mechanism(user.id);
+            requests.entry(user.id).or_default().deletions.push(deletion);
         }
     }
-    alter(cluster, &AlterUserScramCredentialsRequest::default().with_deletions(deletions), "deleted").await
+    alter(cluster, requests.into_values().collect(), "deleted").await
 }
 
+/// Sends the requests, and reports one result per user: the first error, if there is any.
 async fn alter(
     cluster: &mut Cluster,
-    request: &AlterUserScramCredentialsRequest,
+    requests: Vec<AlterUserScramCredentialsRequest>,
     done: &str,
 ) -> Result<Report, ToolError> {
-    let response = cluster.call(request).await?;
+    let mut results = BTreeMap::<String, Result<(), ToolError>>::new();
+    for request in requests {
+        for user in cluster.call(&request).await?.results {
+            let result = results.entry(user.user.to_string()).or_insert(Ok(()));
+            if result.is_ok() {
+                *result = error::check(user.error_code, user.error_message.as_deref());
+            }
+        }
+    }
     let mut changes = Changes::new(false);
-    for user in response.results {
-        changes.add(user.user.to_string(), error::check(user.error_code, user.error_message.as_deref()));
+    for (user, result) in results {
+        changes.add(user, result);
     }
     Ok(changes.report(done))
 }

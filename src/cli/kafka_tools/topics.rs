@@ -26,10 +26,14 @@ pub async fn run(args: &Topics) -> Result<String> {
         Some(topic) if args.delete => delete(&mut cluster, topic, args).await,
         _ => {
             let topics = metadata(&mut cluster, topic).await?;
-            let missing = topics.iter().find(|it| it.error_code == ErrorCode::UnknownTopicOrPartition.code());
-            match missing {
+            let error = topics.iter().map(|it| it.error_code).find(|code| *code != 0);
+            match topic.zip(error) {
+                // For Kafka's tool, a topic also does not exist if its name is invalid or ACLs hide it.
                 Some(_) if args.if_exists => Ok(String::new()),
-                Some(_) => bail!("Topic '{}' does not exist as expected", topic.unwrap_or_default()),
+                Some((topic, code)) if code == ErrorCode::UnknownTopicOrPartition.code() => {
+                    bail!("Topic '{topic}' does not exist as expected")
+                }
+                Some((topic, code)) => bail!("Topic '{topic}' cannot be described: {}", failure(code, None)),
                 None if args.list => Ok(topics.iter().map(|topic| format!("{}\n", name(topic))).collect()),
                 None => Ok(topics.iter().map(describe).collect()),
             }

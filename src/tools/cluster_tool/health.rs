@@ -56,7 +56,9 @@ pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, 
 /// # Errors
 /// The broker does not respond, or the client may not describe the cluster.
 pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, ToolError> {
-    let mut problems = match quorum::read(cluster).await {
+    let quorum = quorum::read(cluster).await;
+    let is_quorum_down = quorum.as_ref().is_err_and(|error| error.is_transient());
+    let mut problems = match quorum {
         Ok(quorum) => quorum_problems(&quorum),
         Err(error) => vec![problem("quorum", format!("no active controller responds: {error}"), START_VOTERS)],
     };
@@ -67,7 +69,11 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     problems.extend(fenced.iter().map(|broker| brokers::fenced(broker.broker_id.0)));
     let active: Vec<i32> = active.iter().map(|broker| broker.broker_id.0).collect();
 
-    let partitions = state::read(cluster, None).await?;
+    let partitions = match is_quorum_down {
+        // Do not wait for the controller a second time.
+        true => state::read_metadata(cluster, None).await?,
+        false => state::read_for_display(cluster, None).await?,
+    };
     let topics: Vec<&[PartitionState]> = partitions.chunk_by(|a, b| a.topic == b.topic).collect();
     let resources = topics.iter().filter_map(|topic| topic.first()).map(|first| Resource::topic(&first.topic));
     let configs = configs::describe(cluster, &resources.collect::<Vec<_>>(), Some(&topics::CONFIGS)).await?;

@@ -45,18 +45,18 @@ pub struct Fetcher {
     tasks: JoinSet<Event>,
     /// True if the leaders must be looked up before the next request.
     is_stale: bool,
-    /// The start of the current run of failed fetches.
-    failing_since: Option<Instant>,
     /// The position to reset to when the fetch offset is beyond the end of a partition.
     restart: Position,
 }
 
-/// The offsets of a partition that are still to be fetched.
+/// The fetch state of a partition.
 #[derive(Clone, Copy, Debug)]
 struct Partition {
     next_offset: i64,
     /// The offset to stop at; `None` for no end.
     end_offset: Option<i64>,
+    /// The start of the current run of failed fetches.
+    failing_since: Option<Instant>,
 }
 
 /// The state of a [`Fetcher`] after a response.
@@ -79,7 +79,7 @@ impl Fetcher {
     ) -> Self {
         let partition = |(partition, next_offset): (TopicPartition, i64)| {
             let end_offset = ends.as_ref().and_then(|ends| ends.get(&partition)).copied();
-            (partition, Partition { next_offset, end_offset })
+            (partition, Partition { next_offset, end_offset, failing_since: None })
         };
         let partitions = starts.into_iter().map(partition).filter(|(_, partition)| !partition.has_ended()).collect();
         Self {
@@ -93,7 +93,6 @@ impl Fetcher {
             busy: BTreeSet::new(),
             tasks: JoinSet::new(),
             is_stale: true,
-            failing_since: None,
             restart: Position::Latest,
         }
     }
@@ -127,7 +126,7 @@ impl Fetcher {
     /// ignored, including those of a cancelled [`Fetcher::next`].
     pub fn seek(&mut self, positions: &BTreeMap<TopicPartition, i64>) {
         let partition = |(key, offset): (&TopicPartition, &i64)| {
-            (key.clone(), Partition { next_offset: *offset, end_offset: None })
+            (key.clone(), Partition { next_offset: *offset, end_offset: None, failing_since: None })
         };
         self.partitions = positions.iter().map(partition).collect();
         self.tasks = JoinSet::new();
@@ -138,7 +137,7 @@ impl Fetcher {
     /// Waits for the next response and calls `visit` for its records.
     ///
     /// # Errors
-    /// The client may not read a partition, its records are corrupt, or no leader has responded for two minutes.
+    /// The client may not read a partition, its records are corrupt, or its fetches have failed for two minutes.
     pub async fn next(&mut self, mut visit: impl FnMut(ConsumedRecord<'_>)) -> Result<Progress, ToolError> {
         if self.partitions.is_empty() {
             return Ok(Progress::Ended);
@@ -154,11 +153,10 @@ impl Fetcher {
         let fetched = match response {
             Ok(response) => {
                 self.idle.insert(leader, connection);
-                self.accept(response).await?
+                self.accept(leader, response).await?
             }
             Err(error) => {
-                self.retry(error)?;
-                host::task::sleep(RETRY_INTERVAL).await;
+                self.retry(self.led_by(leader), error)?;
                 Vec::new()
             }
         };
@@ -175,12 +173,12 @@ impl Fetcher {
         if self.is_stale
             && let Err(error) = self.find_leaders().await
         {
-            return self.retry(error);
+            let all = self.partitions.keys().cloned().collect();
+            return self.retry(all, error);
         }
         let mut by_leader = BTreeMap::<i32, Vec<&TopicPartition>>::new();
         for partition in self.partitions.keys() {
-            let leader = self.leaders.get(partition).copied().unwrap_or(-1);
-            by_leader.entry(leader).or_default().push(partition);
+            by_leader.entry(self.leader(partition)).or_default().push(partition);
         }
         let requests: Vec<(i32, FetchRequest)> = by_leader
             .into_iter()
@@ -196,15 +194,31 @@ impl Fetcher {
             match connection {
                 Ok(mut connection) => {
                     self.busy.insert(leader);
+                    let is_retry = self
+                        .partitions
+                        .iter()
+                        .any(|(key, it)| it.failing_since.is_some() && self.leader(key) == leader);
                     self.tasks.spawn(async move {
+                        // Back off inside the task, so that fetches from other leaders are not delayed.
+                        if is_retry {
+                            host::task::sleep(RETRY_INTERVAL).await;
+                        }
                         let response = cluster::call(&mut connection, &request).await;
                         Event(leader, connection, response)
                     });
                 }
-                Err(error) => self.retry(error)?,
+                Err(error) => self.retry(self.led_by(leader), error)?,
             }
         }
         Ok(())
+    }
+
+    fn leader(&self, key: &TopicPartition) -> i32 {
+        self.leaders.get(key).copied().unwrap_or(-1)
+    }
+
+    fn led_by(&self, leader: i32) -> Vec<TopicPartition> {
+        self.partitions.keys().filter(|key| self.leader(key) == leader).cloned().collect()
     }
 
     async fn find_leaders(&mut self) -> Result<(), ToolError> {
@@ -247,8 +261,8 @@ impl Fetcher {
     }
 
     /// Advances the fetch offsets of the partitions in a response, and returns their records.
-    async fn accept(&mut self, response: FetchResponse) -> Result<Vec<Fetched>, ToolError> {
-        error::check(response.error_code, None).or_else(|error| self.retry(error))?;
+    async fn accept(&mut self, leader: i32, response: FetchResponse) -> Result<Vec<Fetched>, ToolError> {
+        error::check(response.error_code, None).or_else(|error| self.retry(self.led_by(leader), error))?;
         let topics = response.responses.into_iter().flat_map(|topic| {
             let name = self.name(&topic);
             topic
@@ -265,11 +279,11 @@ impl Fetcher {
                 continue;
             }
             if let Err(error) = error::check(data.error_code, Some(&format!("partition {key}"))) {
-                self.retry(error)?;
+                self.retry(vec![key], error)?;
                 continue;
             }
-            self.failing_since = None;
             let Some(partition) = self.partitions.get_mut(&key) else { continue };
+            partition.failing_since = None;
             let start = partition.next_offset;
             let aborted = data.aborted_transactions.unwrap_or_default();
             let records = data.records.unwrap_or_default();
@@ -333,14 +347,19 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Schedules a retry, with a metadata refresh before the next request.
+    /// Schedules a retry of the `failed` partitions, with a backoff and a metadata refresh before the next request.
     ///
     /// # Errors
-    /// Returns `error` if it is not retriable or the retry timeout has expired.
-    fn retry(&mut self, error: ToolError) -> Result<(), ToolError> {
-        let since = *self.failing_since.get_or_insert_with(monotonic);
-        if !error.is_transient() || since.elapsed_ms() > RETRY_TIMEOUT_MS {
+    /// Returns `error` if it is not retriable or the retry timeout of a partition has expired.
+    fn retry(&mut self, failed: Vec<TopicPartition>, error: ToolError) -> Result<(), ToolError> {
+        if !error.is_transient() {
             return Err(error);
+        }
+        for key in failed {
+            let Some(partition) = self.partitions.get_mut(&key) else { continue };
+            if partition.failing_since.get_or_insert_with(monotonic).elapsed_ms() > RETRY_TIMEOUT_MS {
+                return Err(error);
+            }
         }
         self.is_stale = true;
         Ok(())
@@ -350,5 +369,41 @@ impl Fetcher {
 impl Partition {
     fn has_ended(&self) -> bool {
         self.end_offset.is_some_and(|end| self.next_offset >= end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{Respond, encode, mock};
+
+    /// Returns a fetcher of two partitions. Partition 0 always fails with a retriable error.
+    async fn partly_failing() -> Fetcher {
+        let respond: Respond = |_, version| {
+            let failing = PartitionData::default().with_error_code(ErrorCode::KafkaStorageError.code());
+            let healthy = PartitionData::default().with_partition_index(1);
+            let topic = FetchableTopicResponse::default().with_partitions(vec![failing, healthy]);
+            encode(&FetchResponse::default().with_responses(vec![topic]), version)
+        };
+        let starts = [0, 1].map(|index: i32| (TopicPartition::new("orders", index), 0));
+        Fetcher::new(mock(&[1, 1], respond).await, BTreeMap::from(starts), None, false)
+    }
+
+    #[tokio::test]
+    async fn a_failing_partition_is_retried_after_a_backoff() {
+        let mut fetcher = partly_failing().await;
+        let started = monotonic();
+        for _ in 0..6 {
+            fetcher.next(|_| {}).await.unwrap();
+        }
+        assert!(monotonic() >= started.plus(RETRY_INTERVAL * 5));
+    }
+
+    #[tokio::test]
+    async fn a_healthy_partition_does_not_reset_the_retry_timeout_of_another() {
+        let mut fetcher = partly_failing().await;
+        fetcher.next(|_| {}).await.unwrap();
+        let failing: Vec<bool> = fetcher.partitions.values().map(|it| it.failing_since.is_some()).collect();
+        assert_eq!(failing, [true, false]);
     }
 }

@@ -64,8 +64,34 @@ impl PartitionState {
 /// Returns the partitions of these topics, or of all, sorted by name.
 ///
 /// # Errors
-/// A topic does not exist, or the client may not describe it.
+/// As for [`read_metadata`] and [`reassignments`].
 pub async fn read(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Vec<PartitionState>, ToolError> {
+    let mut partitions = read_metadata(cluster, topics).await?;
+    add_reassignments(cluster, &mut partitions).await?;
+    Ok(partitions)
+}
+
+/// Returns the partitions of these topics, or of all, sorted by name. Reassignments are left out if no controller
+/// responds, so the result must not be used to plan moves.
+///
+/// # Errors
+/// A topic does not exist, or the client may not describe it or the cluster.
+pub async fn read_for_display(
+    cluster: &mut Cluster,
+    topics: Option<&[String]>,
+) -> Result<Vec<PartitionState>, ToolError> {
+    let mut partitions = read_metadata(cluster, topics).await?;
+    match add_reassignments(cluster, &mut partitions).await {
+        Err(error) if !error.is_transient() => Err(error),
+        _ => Ok(partitions),
+    }
+}
+
+/// Returns the partitions as [`read`] does, but without their reassignments. Needs no controller.
+///
+/// # Errors
+/// A topic does not exist, or the client may not describe it.
+pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Vec<PartitionState>, ToolError> {
     let named = |name: &String| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let request = MetadataRequest::default()
         .with_topics(topics.map(|topics| topics.iter().map(named).collect()))
@@ -89,18 +115,27 @@ pub async fn read(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Ve
             partitions.insert((name.clone(), partition.partition_index), state);
         }
     }
-    for (key, [adding, removing]) in reassignments(cluster).await? {
-        if let Some(state) = partitions.get_mut(&key) {
+    Ok(partitions.into_values().collect())
+}
+
+/// Fills in the replicas that reassignments add and remove.
+///
+/// # Errors
+/// As for [`reassignments`].
+pub async fn add_reassignments(cluster: &mut Cluster, partitions: &mut [PartitionState]) -> Result<(), ToolError> {
+    let mut open = reassignments(cluster).await?;
+    for state in partitions {
+        if let Some([adding, removing]) = open.remove(&(state.topic.clone(), state.partition)) {
             (state.adding, state.removing) = (adding, removing);
         }
     }
-    Ok(partitions.into_values().collect())
+    Ok(())
 }
 
 /// Returns the partitions that are being reassigned, each with its `[adding, removing]` replicas.
 ///
 /// # Errors
-/// The client may not describe the cluster.
+/// No controller is active, or the client may not describe the cluster.
 pub async fn reassignments(cluster: &mut Cluster) -> Result<BTreeMap<(String, i32), [Vec<i32>; 2]>, ToolError> {
     let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(None);
     let response = cluster.call(&request).await?;

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::ErrorCode;
+
 use super::plan::Move;
 use super::reassign::brokers;
 use super::state;
@@ -48,16 +50,28 @@ pub async fn remove(cluster: &mut Cluster, plan: Option<&[Move]>) -> Result<(), 
         None => state::read(cluster, None).await?.into_iter().map(|partition| partition.topic).collect(),
     };
     let topics: Vec<Resource> = topics.iter().map(|name| Resource::topic(name)).collect();
-    let described = configs::describe(cluster, &topics, Some(&REPLICAS)).await?;
+    let is_throttled: Vec<bool> = match configs::describe(cluster, &topics, Some(&REPLICAS)).await {
+        Ok(described) => described.iter().map(|configs| configs.values().any(|it| !it.is_empty())).collect(),
+        // A topic has been deleted in the meantime. Any of the others may be throttled.
+        Err(error) if is_unknown_topic(&error) => vec![true; topics.len()],
+        Err(error) => return Err(error),
+    };
     let changes = REPLICAS.map(|key| (key.to_owned(), None));
-    for (topic, _) in topics.iter().zip(described).filter(|(_, configs)| configs.values().any(|it| !it.is_empty())) {
-        configs::alter(cluster, topic, &changes, false).await?;
+    for (topic, _) in topics.iter().zip(is_throttled).filter(|(_, is_throttled)| *is_throttled) {
+        match configs::alter(cluster, topic, &changes, false).await {
+            Err(error) if is_unknown_topic(&error) => {}
+            result => result?,
+        }
     }
     let changes = RATES.map(|key| (key.to_owned(), None));
     for id in brokers(cluster).await?.into_keys() {
         configs::alter(cluster, &Resource::broker(id), &changes, false).await?;
     }
     Ok(())
+}
+
+fn is_unknown_topic(error: &ToolError) -> bool {
+    matches!(error, ToolError::Kafka { code, .. } if *code == ErrorCode::UnknownTopicOrPartition.code())
 }
 
 /// Returns each topic's `[leader, follower]` throttled replicas, as `PARTITION:BROKER`. The leader throttle covers all
@@ -75,12 +89,36 @@ fn replicas(plan: &[Move]) -> BTreeMap<&str, [Vec<String>; 2]> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
+    use kafka_protocol::messages::{ApiKey, IncrementalAlterConfigsResponse};
+
     use super::*;
+    use crate::tests::{Respond, encode, mock, topic_configs};
 
     #[test]
     fn only_new_replicas_are_throttled_as_followers() {
         let plan =
             [Move { topic: "orders".to_owned(), partition: 3, from: vec![1, 2], to: vec![2, 4], ..Move::default() }];
         assert_eq!(replicas(&plan)["orders"].clone().map(joined), ["3:1,3:2", "3:4"]);
+    }
+
+    #[tokio::test]
+    async fn the_throttle_is_removed_although_a_topic_was_deleted() {
+        static ALTERED: AtomicUsize = AtomicUsize::new(0);
+        let respond: Respond = |key, version| {
+            let deleted = ErrorCode::UnknownTopicOrPartition;
+            if key == ApiKey::DescribeConfigs {
+                return encode(&topic_configs(deleted), version);
+            }
+            // The first change is for the topic, the second for the broker.
+            let code = if ALTERED.fetch_add(1, Ordering::SeqCst) == 0 { deleted.code() } else { 0 };
+            let result = AlterConfigsResourceResponse::default().with_error_code(code);
+            encode(&IncrementalAlterConfigsResponse::default().with_responses(vec![result]), version)
+        };
+        let plan = [Move { topic: "orders".to_owned(), ..Move::default() }];
+        remove(&mut mock(&[], respond).await, Some(plan.as_slice())).await.unwrap();
+        assert_eq!(ALTERED.load(Ordering::SeqCst), 2);
     }
 }

@@ -6,6 +6,7 @@ use model::TopicPartition;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::hanging::MIN_AGE_MS;
 use super::producers::{self, Producer};
 use crate::cluster::Cluster;
 use crate::completion;
@@ -36,9 +37,17 @@ pub struct BlockingTransaction {
     pub producer: Producer,
     /// The number of offsets from the start of the transaction to the high watermark.
     pub waiting: i64,
-    /// The transactional id. Null if no coordinator knows of the transaction: then it hangs, unless it has just begun or
-    /// ended.
+    /// The transactional id. Null if the client may not describe it, or if the transaction hangs, has just begun or has
+    /// just ended.
     pub transactional_id: Option<String>,
+}
+
+impl BlockingTransaction {
+    /// Returns true if no coordinator reports the transaction, and its last record is so old that it should have timed
+    /// out. A missing transactional id alone proves nothing, because ACLs may hide it.
+    pub fn is_hanging(&self) -> bool {
+        self.transactional_id.is_none() && self.producer.last_timestamp_ms < host::clock::now().0 - MIN_AGE_MS
+    }
 }
 
 pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, ToolError> {

@@ -1,5 +1,6 @@
 //! The commands of `ottla` against a broker.
 
+mod commands;
 mod groups;
 mod json;
 mod password;

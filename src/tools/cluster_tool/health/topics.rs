@@ -31,19 +31,14 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, brokers: usize
     let offline = select(&|partition| partition.leader.is_none());
     add(&offline, "no leader", format!("start brokers {}", brokers_of(&offline, |it| it.replicas.clone())));
 
-    let min_isr = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
-    let too_few = select(&|partition| partition.replicas.len() < min_isr);
-    let advice = "add replicas, or lower min.insync.replicas";
-    add(
-        &too_few,
-        &format!("fewer replicas than min.insync.replicas={min_isr}, so acks=all is rejected"),
-        advice.into(),
-    );
-
+    let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
     let lagging = |is_below: bool| {
         select(&|partition| {
-            let is_online = partition.leader.is_some() && partition.replicas.len() >= min_isr;
-            is_online && !partition.lagging().is_empty() && (partition.isr.len() < min_isr) == is_below
+            // Brokers cap min.insync.replicas at the number of replicas.
+            let required = min_isr.min(partition.replicas.len());
+            partition.leader.is_some()
+                && !partition.lagging().is_empty()
+                && (partition.isr.len() < required) == is_below
         })
     };
     let advice = |affected: &[&PartitionState]| {
@@ -111,5 +106,12 @@ topic orders: partition 1: under-replicated; start brokers 3, or check why they 
         let mut moving = partition(0, Some(1), &[1, 2], &[1]);
         moving.adding = vec![2];
         assert_eq!(text(&[moving], "1"), "");
+    }
+
+    #[test]
+    fn min_insync_replicas_is_capped_at_the_number_of_replicas() {
+        assert_eq!(text(&[partition(0, Some(1), &[1], &[1])], "2"), "");
+        let lagging = text(&[partition(0, Some(1), &[1, 2], &[1])], "3");
+        assert!(lagging.contains("acks=all is rejected; start brokers 2,"), "{lagging}");
     }
 }

@@ -5,10 +5,7 @@ use model::TopicPartition;
 use super::problem::{Problem, problem};
 use crate::cluster::Cluster;
 use crate::partition::state::PartitionState;
-use crate::txn::hanging;
-
-/// The idle time before a transaction can count as hanging. Matches the default `transaction.max.timeout.ms`.
-const MIN_AGE_MS: i64 = 15 * 60 * 1000;
+use crate::txn::hanging::{self, MIN_AGE_MS};
 
 /// Returns the hanging transactions. They block consumers with `isolation.level=read_committed`.
 pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState]) -> Vec<Problem> {

@@ -1,0 +1,59 @@
+//! Special cases of single commands.
+
+use std::process::Command;
+
+/// Runs `ottla` with only these environment variables. Returns stdout if it succeeds, and all output if it fails.
+fn ottla(line: &str, variables: &[(&str, &str)]) -> Result<String, String> {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let output = command.args(line.split_whitespace()).env_clear().envs(variables.iter().copied()).output().unwrap();
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    if output.status.success() { Ok(stdout) } else { Err(format!("{stdout}{stderr}")) }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_with_both_mechanisms_is_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = super::start(dir.path(), &[]).await;
+    let address = running.addresses()[0].to_string();
+    let user = |line: &str| ottla(&format!("user {line} -b {address}"), &[]).unwrap();
+    let wait_for_credentials = |count: usize| {
+        let started = host::clock::monotonic();
+        while user("list").matches("alice").count() != count {
+            assert!(started.elapsed_ms() < 10_000);
+        }
+    };
+    user("set alice --password secret --mechanism SCRAM-SHA-256");
+    user("set alice --password secret --mechanism SCRAM-SHA-512");
+    wait_for_credentials(2);
+    assert_eq!(user("delete alice"), "alice: deleted\n");
+    wait_for_credentials(0);
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kafka_topics_reports_the_error_of_a_topic() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = super::start(dir.path(), &[]).await;
+    let address = running.addresses()[0].to_string();
+    for action in ["--list", "--describe"] {
+        let error = ottla(&format!("kafka-topics --bootstrap-server {address} {action} --topic a/b"), &[]).unwrap_err();
+        assert!(error.contains("Topic 'a/b'"), "{error}");
+    }
+    running.stop().await.unwrap();
+}
+
+#[test]
+fn a_container_applies_the_options_before_the_command() {
+    let line = "--override num.partitions=7 --console container --print";
+    let printed = ottla(line, &[("KAFKA_NUM_PARTITIONS", "2")]).unwrap();
+    assert!(printed.contains("num.partitions=7\n"), "{printed}");
+    assert!(printed.contains(&format!("{}=true\n", config::CONSOLE_ENABLE)), "{printed}");
+}
+
+#[test]
+fn a_container_reads_the_jaas_file() {
+    // The invalid node id makes sure that no node starts.
+    let variables = [("KAFKA_OPTS", "-Djava.security.auth.login.config=absent.conf"), ("KAFKA_NODE_ID", "x")];
+    let error = ottla("container", &variables).unwrap_err();
+    assert!(error.contains("KAFKA_OPTS: absent.conf"), "{error}");
+}

@@ -1,0 +1,110 @@
+//! A mock broker, for failures that are hard to bring about in a real cluster.
+
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+
+use client::ChannelBuilder;
+use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::{
+    ApiKey, ApiVersionsResponse, BrokerId, DescribeClusterResponse, DescribeConfigsResponse, DescribeQuorumResponse,
+    ListPartitionReassignmentsResponse, MetadataResponse, ResponseHeader,
+};
+use kafka_protocol::protocol::{Encodable, HeaderVersion};
+use model::ErrorCode;
+
+use crate::cluster::Cluster;
+use crate::protocol::{string, topic_name};
+use crate::queries;
+
+/// Returns the response for an API and its version, from [`encode`].
+pub type Respond = fn(ApiKey, i16) -> Vec<u8>;
+
+/// Starts broker 1 with a topic `orders`, whose partitions have these leaders, and connects to it. `respond` handles
+/// all requests except ApiVersions and Metadata.
+pub async fn mock(leaders: &'static [i32], respond: Respond) -> Cluster {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let accept = move || {
+        for stream in listener.incoming() {
+            host::task::spawn_thread("connection", move || serve(stream.unwrap(), leaders, respond)).unwrap();
+        }
+    };
+    host::task::spawn_thread("broker", accept).unwrap();
+    Cluster::open(vec![address.to_string()], ChannelBuilder::default()).await.unwrap()
+}
+
+/// Encodes a response with its header.
+pub fn encode<R: Encodable + HeaderVersion>(response: &R, version: i16) -> Vec<u8> {
+    let mut bytes = bytes::BytesMut::new();
+    ResponseHeader::default().encode(&mut bytes, R::header_version(version)).unwrap();
+    response.encode(&mut bytes, version).unwrap();
+    bytes.to_vec()
+}
+
+/// Returns a DescribeConfigs response for the topic `orders`, without values.
+pub fn topic_configs(error: ErrorCode) -> DescribeConfigsResponse {
+    let result = DescribeConfigsResult::default().with_resource_type(2).with_resource_name(string("orders"));
+    DescribeConfigsResponse::default().with_results(vec![result.with_error_code(error.code())])
+}
+
+fn serve(mut stream: TcpStream, leaders: &[i32], respond: Respond) -> std::io::Result<()> {
+    loop {
+        let mut length = [0; 4];
+        stream.read_exact(&mut length)?;
+        let mut request = vec![0_u8; u32::from_be_bytes(length) as usize];
+        stream.read_exact(&mut request)?;
+        let [key, version] = [0_usize, 2].map(|at| i16::from_be_bytes([request[at], request[at + 1]]));
+        let response = match ApiKey::try_from(key).unwrap() {
+            ApiKey::ApiVersions => {
+                let apis = (0..100).map(|key| ApiVersion::default().with_api_key(key).with_max_version(i16::MAX));
+                encode(&ApiVersionsResponse::default().with_api_keys(apis.collect()), version)
+            }
+            ApiKey::Metadata => encode(&metadata(stream.local_addr()?.port(), leaders), version),
+            key => respond(key, version),
+        };
+        let (length, correlation_id) = ((response.len() as u32).to_be_bytes(), &request[4..8]);
+        stream.write_all(&[&length[..], correlation_id, &response[4..]].concat())?;
+    }
+}
+
+fn metadata(port: u16, leaders: &[i32]) -> MetadataResponse {
+    let broker = MetadataResponseBroker::default()
+        .with_node_id(BrokerId(1))
+        .with_host(string("127.0.0.1"))
+        .with_port(port.into());
+    let partitions = leaders.iter().zip(0..).map(|(leader, index)| {
+        MetadataResponsePartition::default().with_partition_index(index).with_leader_id(BrokerId(*leader))
+    });
+    let topic =
+        MetadataResponseTopic::default().with_name(Some(topic_name("orders"))).with_partitions(partitions.collect());
+    MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_is_described_while_its_quorum_is_down() {
+    let respond: Respond = |key, version| {
+        let code = ErrorCode::RequestTimedOut.code();
+        match key {
+            ApiKey::DescribeQuorum => encode(&DescribeQuorumResponse::default().with_error_code(code), version),
+            ApiKey::ListPartitionReassignments => {
+                encode(&ListPartitionReassignmentsResponse::default().with_error_code(code), version)
+            }
+            ApiKey::DescribeCluster => encode(&DescribeClusterResponse::default(), version),
+            ApiKey::DescribeConfigs => encode(&topic_configs(ErrorCode::None), version),
+            key => panic!("unexpected request {key:?}"),
+        }
+    };
+    let mut cluster = mock(&[-1], respond).await;
+    let health = queries::health(&mut cluster, 90).await.unwrap();
+    let subjects: Vec<&str> = health.problems.iter().map(|problem| problem.subject.as_str()).collect();
+    assert_eq!(subjects, ["quorum", "topic orders"]);
+    queries::brokers(&mut cluster).await.unwrap();
+    assert_eq!(queries::partitions(&mut cluster, None).await.unwrap().len(), 1);
+    queries::run(cluster, &["partition", "list"].map(str::to_owned)).await.unwrap();
+    let reassigning = ["partition", "list", "--reassigning"].map(str::to_owned);
+    assert!(queries::run(mock(&[-1], respond).await, &reassigning).await.is_err());
+}
