@@ -30,9 +30,10 @@ use sheet::Sheet;
 
 /// Prints a table and writes it as JSON. With `--assert`, returns true if all performance targets (aims) are met.
 ///
-/// `--quick` is small enough for every change, `--only produce,start` selects rows by the start of their names,
-/// `--against ottla,floor` selects contenders, `--rounds N` (3; quick 1), `--json FILE` (`target/bench.json`).
-/// `--wide N` is the number of partitions in the row `wide`, a multiple of 100 (1000; quick 600).
+/// `--quick` is short enough to run on every change. `--only load,start` selects rows by name prefix.
+/// `--against ottla,floor` selects contenders. `--rounds N` defaults to 3, or 1 with `--quick`.
+/// `--json FILE` defaults to `target/bench.json`.
+/// `--wide N` is the number of partitions in the row `wide`, a multiple of 100 (default 1000; 600 with `--quick`).
 ///
 /// # Errors
 /// Invalid arguments, or a contender that fails.
@@ -73,7 +74,7 @@ pub fn bench(args: &[String]) -> Result<bool> {
         None => crate::kit::paths::checkout()?.join("target/bench.json"),
     };
     if let Some(folder) = json.parent() {
-        std::fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
+        std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     }
     std::fs::write(&json, serde_json::to_vec_pretty(&sheet.json())?)
         .with_context(|| format!("cannot write {}", json.display()))?;

@@ -24,22 +24,25 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Starts the cluster, kills a node under load and restarts it. Returns true if no record was lost and all replicas
 /// are in sync again.
 ///
-/// `--nodes N` (3), `--port N`: clients connect to the ports N, N+2, ..., controllers use the ports in between (9092),
-/// `--dir DIR`: keeps data and logs there, `--kill leader|follower|controller` (leader), `--stay`: the cluster runs
-/// until Ctrl-C afterwards, `--seconds N` of load before and after the kill (3).
+/// - `--nodes N`: the number of nodes (default 3).
+/// - `--port N`: clients connect to ports N, N+2, ..., and controllers use N+1, N+3, ... (default 9092).
+/// - `--dir DIR`: where to keep data and logs.
+/// - `--kill leader|follower|controller`: the node to kill (default `leader`).
+/// - `--stay`: keeps the cluster running afterwards, until Ctrl-C.
+/// - `--seconds N`: how long the load runs before and after the kill (default 3).
 ///
 /// # Errors
-/// Invalid arguments, or a node that does not start.
+/// The arguments are invalid, or the nodes' ports or directories cannot be used.
 pub fn cluster(args: &[String]) -> Result<bool> {
     let options = Options::read(args, &["stay"], &["nodes", "port", "dir", "kill", "seconds"])?;
     let count = i32::try_from(options.number("nodes", 3)?)?;
-    ensure!((1..=9).contains(&count), "--nodes {count}: from 1 to 9");
+    ensure!((1..=9).contains(&count), "--nodes {count}: must be between 1 and 9");
     let port = u16::try_from(options.number("port", 9092)?).context("--port")?;
     let victim = match options.value("kill").unwrap_or("leader") {
         "leader" => Victim::Leader,
         "follower" if count > 1 => Victim::Follower,
         "controller" => Victim::Controller,
-        other => bail!("--kill {other}: leader, controller, or follower where there is one"),
+        other => bail!("--kill {other}: must be leader, controller or (with more than one node) follower"),
     };
     let load_time = Duration::from_secs(options.number("seconds", 3)?);
     let scratch = Scratch::new("cluster")?;

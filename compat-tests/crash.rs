@@ -37,8 +37,9 @@ const SEGMENT: &str = "1048576";
 
 /// Runs rounds of load, SIGKILL, restart and verification. Returns true if all passed.
 ///
-/// `--rounds N` (50), `--quick` (6 rounds, no large log), `--seed N`, `--gib N` of log for the measured restart (1),
-/// `--against kafka`, `--no-java` runs without Kafka's VerifiableProducer, `--keep` keeps the directory in any case.
+/// `--rounds N` (50), `--quick` (6 rounds, no large log), `--seed N`, `--gib N` sets the size of the large log whose
+/// recovery is timed (1), `--against kafka`, `--no-java` runs without Kafka's VerifiableProducer, `--keep` keeps the
+/// directory even if the test passes.
 ///
 /// `--compaction` kills the broker during compactions instead, and verifies the last value of each key. `--moves`
 /// moves replicas between two log directories all the time.
@@ -49,8 +50,8 @@ const SEGMENT: &str = "1048576";
 ///
 /// `--cluster --transactions` adds transactional producers and verifies their history (`--quick`: 3 rounds).
 ///
-/// `--power` cuts the power of the disks, which lose unsynced writes: of one node (200 rounds;
-/// `--act load|stop|again|twice|rest` selects one scenario), with `--cluster` of three (50).
+/// `--power` cuts the power of the disks, which lose unsynced writes. It tests a single node (200 rounds;
+/// `--act load|stop|again|twice|rest` selects one scenario), or three nodes with `--cluster` (50 rounds).
 ///
 /// # Errors
 /// Invalid arguments, or a missing program.
@@ -120,12 +121,12 @@ fn plan(options: &Options, contender: Contender, rounds: u64) -> Result<cluster:
     let kind = match contender {
         Contender::Ottla => Kind::Ottla,
         Contender::Kafka => Kind::Kafka,
-        Contender::Floor | Contender::Metrics => bail!("a cluster can only be of ottla or kafka"),
+        Contender::Floor | Contender::Metrics => bail!("--cluster runs only against ottla or kafka"),
     };
     let mut keys = Vec::new();
     let transactions = options.has("transactions");
     if transactions || options.value("session").is_some() {
-        // Transactions wait for failed nodes several times.
+        // The default is short, because transactions repeatedly have to wait for a failed node to be fenced.
         let session = options.number("session", 3_000)?;
         keys.push(("broker.session.timeout.ms".to_owned(), session.to_string()));
         keys.push(("broker.heartbeat.interval.ms".to_owned(), (session / 5).max(1).to_string()));
@@ -256,7 +257,7 @@ pub fn run_loads(loads: &mut [Load], address: &str, seeds: &[u64], stop: &Atomic
 fn no_panic(site: &Site) -> Result<()> {
     let log = site.log();
     let panic = log.lines().find(|line| line.contains("panicked at"));
-    ensure!(panic.is_none(), "it panicked: {}", panic.unwrap_or_default());
+    ensure!(panic.is_none(), "the broker panicked: {}", panic.unwrap_or_default());
     Ok(())
 }
 

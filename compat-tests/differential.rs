@@ -45,7 +45,7 @@ use crate::kit::{Broker, Cluster, Kind, Layout, Tools};
 use client::Client;
 pub use generated::{Names, one_of_each_named};
 
-/// A part of the script. It sees only one of the two brokers.
+/// A part of the script. It runs separately against each of the two brokers.
 type Part = fn(&mut Client) -> Result<()>;
 
 /// Parts in order: a part may use topics of the parts before it.
@@ -66,7 +66,7 @@ const PARTS: &[(&str, Part)] = &[
     ("consumers", consumer_groups::run),
     ("lifecycle", topic_lifecycle::run),
     ("generated", generated::run),
-    // Must run last: its retention settings would delete the records of the others.
+    // Must run last: its retention settings would delete the records of the other parts.
     ("configs", configs::run),
 ];
 
@@ -117,7 +117,8 @@ pub fn retention(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares requests that only non-Java clients send: compressed streams, and strings that are not UTF-8.
+/// Compares the responses to requests that only non-Java clients send: compressed streams, and strings that are not
+/// UTF-8.
 ///
 /// # Errors
 /// The same as for [`script`].
@@ -148,7 +149,7 @@ pub fn starts(folder: &Path, judged: Kind) -> Result<String> {
 /// Compares seeded random sequences of requests on fresh topics.
 ///
 /// # Errors
-/// Responses differ; the error has the shortest sequence that still shows it.
+/// Responses differ; the error has the shortest sequence that reproduces the difference.
 pub fn random_sequences(folder: &Path, judged: Kind) -> Result<String> {
     let expected = Broker::start(Kind::Kafka, &folder.join("kafka"), layout())?;
     let actual = Broker::start(judged, &folder.join("judged"), layout())?;
@@ -226,7 +227,7 @@ pub fn rights(folder: &Path, judged: Kind, show: bool) -> Result<String> {
         anyhow::Ok((actual?, expected.join().map_err(|_| anyhow!("the script panicked"))??))
     })?;
     let ((actual, untried), (expected, _)) = (actual, expected);
-    ensure!(judged == Kind::Kafka || untried.is_empty(), "no rights are tried for the APIs {untried:?}");
+    ensure!(judged == Kind::Kafka || untried.is_empty(), "ACLs are not tested for the APIs {untried:?}");
     compare::compare(&expected, &actual, judged, show)
 }
 
@@ -254,7 +255,7 @@ fn layout() -> Layout {
         .with("log.retention.ms", "-1")
         .with("transaction.state.log.num.partitions", "4")
         .with("offsets.topic.num.partitions", "4")
-        // A changed subscription is assigned at once.
+        // Compute a new assignment as soon as a subscription changes.
         .with("group.consumer.assignment.interval.ms", "0")
 }
 

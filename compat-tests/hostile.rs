@@ -28,7 +28,7 @@ use honest::{HonestClient, KcatClient};
 /// Topic of the attacks. Honest clients use topics of their own.
 pub const TOPIC: &str = "hostile";
 const FILL: u64 = 64 << 20;
-/// Number of sockets that may remain: the broker's own, and some that are still being closed.
+/// Number of sockets that may stay open after the attacks: the broker's own, and some that are still being closed.
 const SOCKETS_LEFT: usize = 40;
 
 /// Attacks a broker for a while, and verifies the broker and the honest clients. Returns true if all checks passed.
@@ -123,7 +123,7 @@ pub fn hostile(args: &[String]) -> Result<bool> {
 
 fn verify_alive(running: &Running) -> Result<String> {
     let ended = running.process.wait(Duration::from_millis(1));
-    ensure!(ended.is_none(), "it ended with {ended:?}: {}", running.process.log_tail());
+    ensure!(ended.is_none(), "the broker exited with {ended:?}: {}", running.process.log_tail());
     let log = running.site.log();
     let panic = log.lines().find(|line| line.contains("panicked at") || line.contains("OutOfMemoryError"));
     ensure!(panic.is_none(), "{}", panic.unwrap_or_default());

@@ -47,7 +47,7 @@ struct Run {
 }
 
 impl Run {
-    #[expect(clippy::disallowed_methods, reason = "the time of a step is for the person at the terminal")]
+    #[expect(clippy::disallowed_methods, reason = "the duration of a step is only printed")]
     fn step(&mut self, name: &str, run: impl FnOnce(&mut Failures) -> Result<Tally>) -> Result<()> {
         println!("== {name}");
         let watch = Instant::now();
@@ -109,8 +109,8 @@ fn clippy(args: &[&str]) -> Result<Command> {
     Ok(command)
 }
 
-/// Checks licences, banned crates and security advisories. Advisories need a database from the network; without it they
-/// are skipped with a message.
+/// Checks licences, banned crates and security advisories. Advisories need a database from the network; if it cannot be
+/// fetched, they are skipped with a message.
 fn deny() -> Result<Tally> {
     let deny = |args: &[&str]| -> Result<Command> {
         let mut command = shell::program(paths::tools()?.join("bin/cargo-deny"), &["--log-level", "error"])?;

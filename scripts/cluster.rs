@@ -1,4 +1,4 @@
-//! `cargo x cluster`: a cluster of three nodes under load, of which one is killed and restarted.
+//! `cargo x cluster`: runs a three-node cluster under load, and kills and restarts one node.
 
 use std::time::Instant;
 
@@ -7,12 +7,12 @@ use anyhow::{Context, Result};
 use crate::recording::Line;
 use crate::{recording, shell};
 
-/// Runs `cargo x cluster ARGS`. The arguments are passed to the program of `compat-tests`, except for `--record FILE`,
-/// which writes the output as an animated SVG. It needs no `cargo x setup`.
+/// Runs `cargo x cluster ARGS`. The arguments are passed to the `judge` binary of `compat-tests`, except for
+/// `--record FILE`, which writes the output as an animated SVG. The command works without `cargo x setup`.
 ///
 /// # Errors
 /// If cargo cannot be started, or the file cannot be written.
-#[allow(clippy::disallowed_methods, reason = "a recording has the real times")]
+#[allow(clippy::disallowed_methods, reason = "a recording needs the real clock")]
 pub fn cluster(args: &[String]) -> Result<bool> {
     let mut args = args.to_vec();
     let record = match args.iter().position(|arg| arg == "--record") {

@@ -28,7 +28,7 @@ pub fn fuzz(args: &[String]) -> Result<Tally> {
         } else if TARGETS.contains(&word.as_str()) {
             chosen.push(word.as_str());
         } else {
-            bail!("there is no fuzz target {word}; there are {TARGETS:?}");
+            bail!("there is no fuzz target {word}; the targets are {TARGETS:?}");
         }
     }
     let home = paths::checkout()?.join("fuzz");
@@ -69,5 +69,5 @@ pub fn fuzz(args: &[String]) -> Result<Tally> {
 fn triple() -> Result<String> {
     let version = shell::output(shell::program("rustc", &["--version", "--verbose"])?)?;
     let line = version.lines().find_map(|line| line.strip_prefix("host: "));
-    Ok(line.context("rustc does not print its host")?.to_owned())
+    Ok(line.context("rustc did not print its host triple")?.to_owned())
 }

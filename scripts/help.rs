@@ -31,7 +31,7 @@ const CHORES: &[Chore] = &[
         name: "setup",
         summary: "install what the tests need, or list what is missing",
         options: "\
---all              also what only `compat --all` needs: Kerberos, and clang for its headers
+--all              also install what `compat --all` needs: Kerberos, and clang to parse the GSSAPI headers
 OTTLA_CACHE names the folder for downloads (~/.cache/ottla).",
     },
     Chore {
@@ -51,7 +51,7 @@ NAMES              only the checks whose names contain one of these words
         name: "bench",
         summary: "compare the performance of Ottla, Apache Kafka and a minimal server",
         options: "\
---quick            small enough for every change
+--quick            a short run, fast enough to repeat after every change
 --only A,B         only the rows whose names start with A or B, such as start,load-12,wide
 --against A,B      the contenders (ottla,kafka,floor); `metrics` is Ottla with metrics on, scraped every 5 seconds
 --rounds N         take the median of N rounds (3; 1 with --quick)
@@ -72,10 +72,10 @@ NAMES              only the checks whose names contain one of these words
                    or only this scenario of --power (load, stop, again, twice, rest)
 --session N        broker.session.timeout.ms of a cluster
 --quick            few rounds; --rounds N chooses the number, --seed N repeats a run
---gib N            measure a restart with N GiB of log at the end
+--gib N            after the last round, measure a restart with N GiB of log
 --against kafka    test Apache Kafka instead
 --no-java          leave out Kafka's own producer
---keep             keep the directory even if all is well",
+--keep             keep the data directory even if the test passes",
     },
     Chore {
         name: "cluster",

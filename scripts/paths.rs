@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 pub fn checkout() -> Result<&'static Path> {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
-        .context("the scripts crate is one folder below the root of the checkout")
+        .context("the scripts crate should be one folder below the root of the checkout")
 }
 
 /// Returns the cache for jars and tools: `$OTTLA_CACHE`, else `$XDG_CACHE_HOME/ottla`, else `~/.cache/ottla`.

@@ -1,4 +1,4 @@
-//! The output of a command as an animated SVG. Each line appears when it was printed.
+//! The output of a command as an animated SVG. The lines appear with their original timing.
 
 use std::fmt::Write as _;
 use std::time::Duration;

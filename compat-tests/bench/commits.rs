@@ -21,7 +21,7 @@ const WARM_UP: u64 = 300;
 /// Duration of the measurement, in milliseconds.
 const MEASURED: u64 = 1000;
 
-/// Measured request.
+/// The request to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Commits one offset of a group without members. Each connection has its own group.
@@ -87,7 +87,7 @@ pub fn commit(group: &str, topic: &str, partitions: std::ops::Range<i32>, offset
     crate::raw::connection::frame(0, COMMIT, &request.with_topics(vec![topic]))
 }
 
-/// Verifies the response to a frame of [`commit`].
+/// Verifies the response to a frame built by [`commit`].
 ///
 /// # Errors
 /// The response has an error code.
@@ -170,7 +170,7 @@ fn client(
             }
         }
         if now >= Duration::from_millis(WARM_UP) && now <= end {
-            histogram.record(u64::try_from((now - at).as_micros()).context("a long time")?)?;
+            histogram.record(u64::try_from((now - at).as_micros()).context("the latency overflows u64")?)?;
         }
         buffer = response.try_into_mut().map(Vec::from).unwrap_or_default();
     }

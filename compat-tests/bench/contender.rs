@@ -13,7 +13,7 @@ use crate::kit::{Layout, Stopwatch, jars, metrics, paths};
 const TIMEOUT: Duration = Duration::from_secs(120);
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A measured broker.
+/// A broker to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Contender {
     Ottla,
@@ -77,7 +77,7 @@ impl Site {
         Self::on(name, Node::new(&dir.join(name.text()), layout)?)
     }
 
-    /// Uses this node, and formats it if necessary.
+    /// Installs the contender on this node, and formats the node's storage. The floor needs no formatting.
     ///
     /// # Errors
     /// The directory cannot be formatted.
@@ -198,7 +198,7 @@ impl Running {
 /// `kafka-run-class.sh`.
 fn kafka(node: &Node) -> Result<Command> {
     let jars = jars::ensure()?;
-    // The kit's java is configured for tools, so only its logging and class path are used.
+    // `jars.java` is tuned for command line tools, so only its logging options are copied.
     let kit = jars.java(128, "WARN");
     let logging = kit.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));
     let mut java = Command::new("java");

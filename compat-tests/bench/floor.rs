@@ -17,7 +17,7 @@ use kafka_protocol::protocol::Decodable;
 use crate::raw::batch::put_unsigned;
 use crate::raw::frames::FETCH;
 
-/// One partition: its file, and offset and file position of each batch.
+/// One partition: its file, and the base offset and file position of each batch.
 struct Log {
     file: File,
     starts: Vec<(i64, u64)>,
@@ -34,7 +34,7 @@ type Logs = Arc<Mutex<BTreeMap<(String, i32), Arc<Mutex<Log>>>>>;
 /// # Errors
 /// The port is in use.
 pub fn serve(args: &[String]) -> Result<bool> {
-    let [port, dir] = args else { bail!("floor PORT DIR") };
+    let [port, dir] = args else { bail!("usage: floor PORT DIR") };
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.parse()?))?;
     let (logs, dir) = (Logs::default(), PathBuf::from(dir));
     loop {
@@ -59,9 +59,9 @@ fn connection(mut stream: TcpStream, logs: &Logs, dir: &Path) -> Result<()> {
                 stream.write_all(&response)?;
             }
             Some(1) => fetch(&mut stream, Bytes::copy_from_slice(&frame), logs)?,
-            // ApiVersions, which tests whether the broker is up. The response lists no APIs.
+            // ApiVersions, which the benchmark sends to see whether the broker is up. The response lists no APIs.
             Some(18) => {
-                let id = frame.get(4..8).context("short")?;
+                let id = frame.get(4..8).context("the request is truncated")?;
                 stream.write_all(&[&[0, 0, 0, 10], id, &[0, 0, 0, 0, 0, 0]].concat())?;
             }
             key => bail!("the floor does not know API {key:?}"),
@@ -90,7 +90,7 @@ struct At(usize);
 
 impl At {
     fn take<'a>(&mut self, frame: &'a [u8], n: usize) -> Result<&'a [u8]> {
-        let bytes = frame.get(self.0..self.0 + n).context("short")?;
+        let bytes = frame.get(self.0..self.0 + n).context("the request is truncated")?;
         self.0 += n;
         Ok(bytes)
     }
@@ -98,7 +98,7 @@ impl At {
     fn unsigned(&mut self, frame: &[u8]) -> Result<usize> {
         let (mut value, mut shift) = (0, 0);
         loop {
-            let byte = usize::from(*self.take(frame, 1)?.first().context("short")?);
+            let byte = usize::from(*self.take(frame, 1)?.first().context("the request is truncated")?);
             value |= (byte & 0x7f) << shift;
             if byte < 0x80 || shift > 28 {
                 return Ok(value);
@@ -135,7 +135,7 @@ fn produce(frame: &mut [u8], logs: &Logs, dir: &Path) -> Result<Vec<u8>> {
         for _ in 1..partitions {
             let index = at.int(frame)?;
             let length = at.unsigned(frame)? - 1;
-            let batch = frame.get_mut(at.0..at.0 + length).context("short")?;
+            let batch = frame.get_mut(at.0..at.0 + length).context("the request is truncated")?;
             at.0 += length + 1;
             let log = log(logs, &name, index, dir)?;
             let base = append(&log, batch)?;
@@ -158,11 +158,11 @@ fn produce(frame: &mut [u8], logs: &Logs, dir: &Path) -> Result<Vec<u8>> {
 
 fn append(log: &Mutex<Log>, batch: &mut [u8]) -> Result<i64> {
     let stored = u32::from_be_bytes(*batch.get(17..).and_then(<[u8]>::first_chunk).context("no CRC")?);
-    ensure!(batch.get(21..).map(crc32c::crc32c) == Some(stored), "a wrong CRC");
-    let last = i32::from_be_bytes(*batch.get(23..).and_then(<[u8]>::first_chunk).context("no offsets")?);
+    ensure!(batch.get(21..).map(crc32c::crc32c) == Some(stored), "the batch has a wrong CRC");
+    let last = i32::from_be_bytes(*batch.get(23..).and_then(<[u8]>::first_chunk).context("no last offset delta")?);
     let mut log = lock(log);
     let (base, position) = log.end;
-    batch.get_mut(..8).context("short")?.copy_from_slice(&base.to_be_bytes());
+    batch.get_mut(..8).context("the request is truncated")?.copy_from_slice(&base.to_be_bytes());
     log.file.write_all_at(batch, position)?;
     log.starts.push((base, position));
     log.end = (base + i64::from(last) + 1, position + batch.len() as u64);
@@ -172,7 +172,7 @@ fn append(log: &Mutex<Log>, batch: &mut [u8]) -> Result<i64> {
 fn fetch(stream: &mut TcpStream, mut frame: Bytes, logs: &Logs) -> Result<()> {
     let header = RequestHeader::decode(&mut frame, 2)?;
     let request = FetchRequest::decode(&mut frame, FETCH)?;
-    ensure!(!frame.has_remaining(), "bytes after a Fetch request");
+    ensure!(!frame.has_remaining(), "the Fetch request has trailing bytes");
     // Parts of the response: bytes in memory, each followed by a part of a log file.
     let mut pieces: Vec<(Vec<u8>, Option<Piece>)> = Vec::new();
     let mut head = header.correlation_id.to_be_bytes().to_vec();
@@ -189,7 +189,7 @@ fn fetch(stream: &mut TcpStream, mut frame: Bytes, logs: &Logs) -> Result<()> {
                 let first = log.starts.partition_point(|(offset, _)| *offset <= part.fetch_offset).saturating_sub(1);
                 let (offset, position) = log.starts.get(first).copied().unwrap_or(log.end);
                 let start = if part.fetch_offset >= log.end.0 { log.end.1 } else { position };
-                ensure!(start == log.end.1 || offset == part.fetch_offset, "a Fetch from inside a batch");
+                ensure!(start == log.end.1 || offset == part.fetch_offset, "the fetch offset is inside a batch");
                 (log.end.0, start, (log.end.1 - start).min(u64::try_from(part.partition_max_bytes)?))
             };
             head.extend(part.partition.to_be_bytes());

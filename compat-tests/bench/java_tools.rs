@@ -16,9 +16,9 @@ pub fn produce(address: &str, topic: &str, records: u64, properties: &[&str]) ->
     let args = ["--topic", topic, "--num-records", &count, "--record-size", "1024", "--throughput", "-1"];
     let props = ["--producer-props", &server, "acks=all", "batch.size=524288", "linger.ms=5"];
     let output = run("org.apache.kafka.tools.ProducerPerformance", &[&args[..], &props[..], properties].concat())?;
-    let last = output.lines().rfind(|line| line.contains("MB/sec")).context("no figures")?;
+    let last = output.lines().rfind(|line| line.contains("MB/sec")).context("the tool printed no results")?;
     let figure = last.split_once('(').and_then(|(_, rest)| rest.split_once(" MB/sec"));
-    let mib: f64 = figure.with_context(|| format!("no figure in {last}"))?.0.parse()?;
+    let mib: f64 = figure.with_context(|| format!("no throughput in {last}"))?.0.parse()?;
     Ok(mib * 1.048_576)
 }
 
@@ -31,8 +31,8 @@ pub fn consume(address: &str, topic: &str, records: u64, properties: &Path) -> R
     let args = ["--bootstrap-server", address, "--topic", topic, "--num-records", &count, "--command-config", &file];
     let output = run("org.apache.kafka.tools.ConsumerPerformance", &args)?;
     // The columns are start, end, MB, MB/s, ...
-    let last = output.lines().rfind(|line| line.starts_with("20")).context("no figures")?;
-    let figure = last.split(',').nth(3).with_context(|| format!("no figure in {last}"))?;
+    let last = output.lines().rfind(|line| line.starts_with("20")).context("the tool printed no results")?;
+    let figure = last.split(',').nth(3).with_context(|| format!("no throughput in {last}"))?;
     let mib: f64 = figure.trim().parse()?;
     Ok(mib * 1.048_576)
 }

@@ -1,4 +1,4 @@
-//! Latency with an open loop: records are sent at fixed times, independent of earlier responses. Latency counts from
+//! Open-loop latency: records are sent at fixed times, independent of earlier responses. Latency counts from
 //! the scheduled time.
 
 use std::time::Duration;

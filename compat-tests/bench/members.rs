@@ -28,7 +28,7 @@ const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x06joined\xff\xff\xff\xff";
 /// Session timeout, long enough that no member expires between its heartbeats.
 const SESSION_MS: i32 = 300_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Heartbeats per second of all members together while their group forms. Members learn of a rebalance from a heartbeat,
+/// Combined heartbeat rate of all members while their group forms. Members learn of a rebalance from a heartbeat,
 /// so a fixed interval would dominate the result for a small group.
 const HEARTBEATS_PER_SECOND: f64 = 5000.0;
 
@@ -139,7 +139,7 @@ pub fn join_all(address: &str, group: &str, size: usize) -> Result<Duration> {
     })
 }
 
-/// Runs a member as clients do: it joins, gets its assignment, sends heartbeats, and joins again after a rebalance.
+/// Runs a member as clients do: it joins, gets its assignment, sends heartbeats, and rejoins when a rebalance starts.
 fn run_member(
     connection: &mut Connection,
     group: &str,
@@ -186,8 +186,7 @@ pub struct SmallGroups {
     pub cpu: Duration,
 }
 
-/// Creates this number of groups with three members each. Then sends heartbeats of all members in turn for this
-/// number of seconds.
+/// Creates `groups` groups of three members. Then the members take turns sending heartbeats for `seconds` seconds.
 ///
 /// # Errors
 /// A request is rejected.
@@ -206,7 +205,7 @@ pub fn small_groups(it: &Running, groups: usize, seconds: u64) -> Result<SmallGr
     let parts: Vec<_> = parts.into_iter().map(std::sync::Mutex::new).collect();
     let (watch, cpu) = (Stopwatch::start(), it.process.cpu()?);
     let heartbeats = on_threads(|part| {
-        let part = parts.get(part).context("no such part")?;
+        let part = parts.get(part).context("no such client")?;
         let mut part = part.lock().map_err(|_| anyhow::anyhow!("a client panicked"))?;
         let (connections, members) = &mut *part;
         let connection = connections.first_mut().context("no connection")?;
@@ -235,7 +234,7 @@ fn on_threads<T: Send>(work: impl Fn(usize) -> Result<T> + Sync) -> Result<Vec<T
     })
 }
 
-/// Creates a stable group of three. The first member joins alone, and again when the others are waiting for it.
+/// Creates a stable group of three. The first member joins alone, and rejoins once the others are waiting for it.
 fn create_group(connections: &mut [Connection], group: &str) -> Result<Vec<Member>> {
     let mut members: Vec<Member> = (0..connections.len()).map(|_| Member::new(group)).collect();
     let [(first, head), others @ ..] = &mut *connections.iter_mut().zip(&mut members).collect::<Vec<_>>() else {
@@ -257,7 +256,7 @@ fn create_group(connections: &mut [Connection], group: &str) -> Result<Vec<Membe
     }
     ensure!(head.sync(first, &led)? == 0, "the leader's assignment is rejected");
     for (connection, member) in others {
-        ensure!(member.sync(connection, &JoinGroupResponse::default())? == 0, "a member has no assignment");
+        ensure!(member.sync(connection, &JoinGroupResponse::default())? == 0, "a follower's SyncGroup failed");
     }
     Ok(members)
 }

@@ -75,7 +75,7 @@ fn time_to_offset(it: &Running, count: usize) -> Result<Duration> {
             0 => {
                 let offset = response.topics.first().and_then(|topic| topic.partitions.first());
                 let offset = offset.context("a response without an offset")?.committed_offset;
-                ensure!(offset == i64::try_from(last)?, "the committed offset is {offset}");
+                ensure!(offset == i64::try_from(last)?, "wrong committed offset: {offset}");
                 return Ok(it.process.started().elapsed());
             }
             // The coordinator is unavailable or loading.

@@ -59,7 +59,7 @@ impl Three {
         rustix::fs::sync();
         let before = self.cpu()?;
         let histograms = self.each(&led, |address, led| {
-            let partition = *led.first().context("it leads none")?;
+            let partition = *led.first().context("the node leads no partition")?;
             latency::measure(address, Pace { topic, partition, rate, linger_ms: LINGER_MS }, plan.seconds)
         })?;
         let cpu = self.cpu()? - before;

@@ -23,7 +23,7 @@ const A_TENTH: Aim = Aim::AtMost(0.1);
 const A_TWENTIETH: Aim = Aim::AtMost(0.05);
 /// Number of clients in rows with many clients.
 const MANY: usize = 32;
-/// Number of transactional producers in rows with several.
+/// Number of transactional producers in the row that has more than one.
 const TRANSACTIONAL: i32 = 8;
 pub const GIB: f64 = (1u64 << 30) as f64;
 
@@ -170,7 +170,7 @@ fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], s
     let mut running = Vec::new();
     for contender in contenders {
         let it = Site::new(*contender, dir, &[])?.start().with_context(|| contender.text())?;
-        // Threads and caches need a moment after the start.
+        // Let the broker's threads and caches settle before its idle memory is measured.
         pause::until(it.process.started(), it.ready + Duration::from_secs(2));
         memory(&it, rows, "memory idle", sheet)?;
         running.push(it);
@@ -377,7 +377,7 @@ fn small_groups(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet
     Ok(())
 }
 
-/// Measures starts: with an empty directory, and with many partitions after SIGTERM and after SIGKILL.
+/// Measures startup time: with an empty directory, and with many partitions after SIGTERM and after SIGKILL.
 fn starts(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> Result<()> {
     let millis = |took: Duration| took.as_secs_f64() * 1000.0;
     let running = Site::new(contender, dir, &[])?.start()?;
@@ -416,7 +416,7 @@ fn served(running: &Running, topics: &[String]) -> Result<Duration> {
             if ends.iter().all(|end| *end == Some(16)) {
                 break;
             }
-            anyhow::ensure!(patience.left_of(Duration::from_secs(60)).is_some(), "{topic} has offsets {ends:?}");
+            anyhow::ensure!(patience.left_of(Duration::from_secs(60)).is_some(), "{topic}: wrong end offsets {ends:?}");
             pause::short();
         }
     }

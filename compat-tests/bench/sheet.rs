@@ -34,14 +34,14 @@ impl Unit {
     }
 }
 
-/// Required ratio of Ottla's figure to Kafka's.
+/// Performance target of a row: a limit on Ottla's figure, or on the ratio of that figure to Kafka's.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Aim {
     /// Ottla / Kafka is at least this.
     AtLeast(f64),
     /// Ottla / Kafka is at most this.
     AtMost(f64),
-    /// Ottla's figure is not above Kafka's, and below this value.
+    /// Ottla's figure is below this value, and no higher than Kafka's.
     NoMoreAndUnder(f64),
     /// Ottla's figure is below this value.
     Under(f64),
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn medians() {
+    fn the_median_is_the_middle_sample_or_the_mean_of_the_middle_two() {
         assert_eq!(median(&[3.0, 1.0, 2.0]), Some(2.0));
         assert_eq!(median(&[4.0, 1.0]), Some(2.5));
         assert_eq!(median(&[]), None);

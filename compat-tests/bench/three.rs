@@ -1,4 +1,4 @@
-//! Clusters of three nodes of one contender, with the same configuration for each contender.
+//! Three-node clusters in which all nodes run the same contender. Every contender gets the same configuration.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::kit::{Cluster, Layout, Stopwatch};
 use crate::pause;
 use crate::raw::{Connection, admin};
 
-/// Time limit until all replicas are in sync and all nodes know each other.
+/// Time limit for the nodes to find each other and for all replicas to get in sync.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Partitions that each node leads.
@@ -25,8 +25,8 @@ pub struct Three {
     nodes: BTreeMap<i32, Running>,
 }
 
-/// Starts a new cluster of each contender in each round, because idle nodes of another contender would affect the
-/// figures.
+/// Runs `measure` on a new cluster for each contender and round. Only one cluster runs at a time, because idle nodes
+/// of another contender would affect the figures.
 ///
 /// # Errors
 /// A node does not start, or `measure` fails.
@@ -41,8 +41,8 @@ pub fn rounds(
             let dir = dir.join(format!("{round}-{}", contender.text()));
             let mut cluster = Three::start(*contender, &dir).with_context(|| contender.text())?;
             measure(&mut cluster).with_context(|| contender.text())?;
-            // The nodes are killed, because a controlled shutdown needs a majority, which the last two nodes do not
-            // have.
+            // The nodes are killed, because a controlled shutdown needs a majority of the controllers. The last nodes
+            // to stop would not have that majority.
             drop(cluster);
             std::fs::remove_dir_all(&dir)?;
         }
@@ -155,12 +155,12 @@ impl Three {
             if led.len() == self.count() && even && self.serve(topic, &led, partitions)? {
                 return Ok(led);
             }
-            ensure!(since.left_of(TIMEOUT).is_some(), "{topic} is led by {led:?}");
+            ensure!(since.left_of(TIMEOUT).is_some(), "{topic} is not ready; partitions by leader: {led:?}");
             pause::short();
         }
     }
 
-    /// Returns true if every leader responds for its partitions.
+    /// Returns true if every leader answers ListOffsets for the partitions that it leads.
     fn serve(&self, topic: &str, led: &Led, partitions: i32) -> Result<bool> {
         let serving = self.each(led, |address, led| {
             let ends = admin::end_offsets(&mut Connection::open(address)?, topic, partitions)?;
@@ -169,7 +169,7 @@ impl Three {
         Ok(serving.into_values().all(|it| it))
     }
 
-    /// Runs `act` for each of these nodes in parallel, with the node's address and its own argument.
+    /// Runs `act` for each node in `works` in parallel, passing the node's address and its value in `works`.
     ///
     /// # Errors
     /// `act` fails for a node.

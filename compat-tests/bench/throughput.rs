@@ -17,7 +17,7 @@ const IN_FLIGHT: usize = 5;
 /// Same as the Java consumer's `max.partition.fetch.bytes`.
 const PARTITION_MAX: i32 = 1 << 20;
 
-/// Returns a batch of this number of records with random values, which do not compress.
+/// Returns a batch of this many records with random values, which do not compress.
 ///
 /// # Errors
 /// The batch is too long.
@@ -88,7 +88,7 @@ pub fn produce_into(address: &str, topic: &str, partitions: &[i32], bytes: u64) 
     Ok((watch.elapsed(), requests * payload))
 }
 
-/// Consumes everything from the start, with one request at a time. Returns duration and number of bytes.
+/// Consumes at least `bytes` bytes from offset 0, one request at a time. Returns the duration and the bytes consumed.
 ///
 /// # Errors
 /// A response has an error code, or offsets have a gap.
@@ -111,8 +111,7 @@ pub fn consume_from(address: &str, topic: &str, partitions: &[i32], bytes: u64) 
         let response = Bytes::from(std::mem::take(&mut buffer));
         let before = total;
         for (partition, _, records) in frames::decode_fetch(response.clone())? {
-            let slot =
-                next.iter_mut().find(|(it, _)| *it == partition).context("a partition that was not requested")?;
+            let slot = next.iter_mut().find(|(it, _)| *it == partition).context("Fetch returned an extra partition")?;
             for batch in split_batches(&records) {
                 ensure!(batch.base == slot.1, "partition {partition}: offset {} instead of {}", batch.base, slot.1);
                 slot.1 += batch.offsets;

@@ -11,7 +11,7 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Transactional, Versions, produced};
 use crate::raw::{Connection, admin};
 
-/// Requests as the newest clients send them (KIP-890).
+/// The API versions that the newest clients use (KIP-890).
 const VERSIONS: Versions = Versions::TWO;
 /// Retriable error codes: the coordinator is loading or unavailable, or the previous transaction is not complete.
 const RETRIED: [i16; 4] = [14, 15, 16, 51];
@@ -72,7 +72,7 @@ fn produce(address: &str, topic: &str, partition: i32, records: usize, time: Dur
             let response = connection.call(VERSIONS.end, &producer.end(true))?;
             Ok((response.error_code, response))
         })?;
-        commits.record(u64::try_from((watch.elapsed() - sent).as_micros()).context("a long time")?)?;
+        commits.record(u64::try_from((watch.elapsed() - sent).as_micros()).context("the latency overflows u64")?)?;
         producer.renew(ended.producer_id.0, ended.producer_epoch);
     }
     Ok(commits)
@@ -85,6 +85,6 @@ fn retry<T>(mut send: impl FnMut() -> Result<(i16, T)>) -> Result<T> {
         if code == 0 {
             return Ok(response);
         }
-        ensure!(RETRIED.contains(&code), "a request of a transaction returned error {code}");
+        ensure!(RETRIED.contains(&code), "a transactional request returned error {code}");
     }
 }

@@ -17,7 +17,7 @@ pub const FETCHES: usize = 100;
 /// Number of connections with one produce request at a time each.
 pub const PRODUCERS: usize = 8;
 
-/// Measures small produce requests with acks=all, while each fetch waits for all partitions of the topic.
+/// Measures small produce requests with acks=all, while each fetch waits on all partitions of the topic.
 ///
 /// # Errors
 /// A produce request fails.

@@ -1,5 +1,5 @@
-//! Clusters of three nodes with thousands of partitions and replication factor 3: duration of a start, of a failover,
-//! and of the return of a node.
+//! Clusters of three nodes with thousands of partitions and replication factor 3: how long it takes to start, to fail
+//! over, and to get a restarted node back in sync.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,7 +17,7 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
 
-/// Number of partitions of a topic.
+/// Number of partitions of each `wide-N` topic.
 const EACH: i32 = 100;
 /// Size of the large topic: this many times the partitions of all other topics together.
 const LARGE: i32 = 4;
@@ -67,7 +67,7 @@ fn measure(cluster: &mut Three, partitions: i32, sheet: &mut Sheet) -> Result<()
 
     lead_evenly(cluster, topics)?;
     let active = state::active_controller(&mut cluster.any()?)?;
-    cluster.kill(active).context("the active controller")?;
+    cluster.kill(active).context("cannot kill the active controller")?;
     let watch = Stopwatch::start();
     let (made, led) = std::thread::scope(|scope| {
         let making = scope.spawn(|| cluster.make("after", 1).map(|()| watch.elapsed()));
@@ -88,8 +88,8 @@ fn measure(cluster: &mut Three, partitions: i32, sheet: &mut Sheet) -> Result<()
     make_large(cluster, partitions * LARGE, sheet)
 }
 
-/// Creates one topic with one request. The response is not measured on its own: Apache Kafka sends it before any partition
-/// exists, Ottla once the partitions have leaders.
+/// Creates one large topic, and measures the time until all its partitions are served. CreateTopics latency would not
+/// be comparable: Apache Kafka responds before any partition exists, Ottla only once the partitions have leaders.
 fn make_large(cluster: &Three, partitions: i32, sheet: &mut Sheet) -> Result<()> {
     let title = format!("3 nodes, {partitions} partitions with 3 replicas in one topic: all led");
     let watch = Stopwatch::start();
@@ -143,7 +143,7 @@ fn wait_until(cluster: &Three, topics: Topics, is: impl Fn(&Partitions) -> Resul
         }
         ensure!(
             since.left_of(TIMEOUT).is_some(),
-            "of {} partitions there are {:?}",
+            "timed out waiting for {} partitions to be ready; the metadata lists {:?}",
             topics.partitions,
             found.map(|it| it.len())
         );
@@ -151,7 +151,7 @@ fn wait_until(cluster: &Three, topics: Topics, is: impl Fn(&Partitions) -> Resul
     }
 }
 
-/// Returns true if every leader responds for all its partitions.
+/// Returns true if every leader answers ListOffsets for all the partitions that it leads.
 fn all_respond(cluster: &Three, found: &Partitions, each: i32) -> Result<bool> {
     let mut led: BTreeMap<i32, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
     for ((topic, partition), placed) in found {

@@ -26,7 +26,7 @@ struct Shared {
     topic: &'static str,
     clock: Stopwatch,
     acknowledged: Mutex<Vec<Acknowledged>>,
-    /// Ends the producer.
+    /// Set to stop the producer.
     stop: AtomicBool,
     /// Number of records that the consumer has to read before it ends; `u64::MAX` while the producer runs.
     total: AtomicU64,
@@ -45,7 +45,7 @@ struct Acknowledged {
 pub struct Resumed {
     /// Time from the kill until the record with the longest wait was acknowledged.
     pub after: Duration,
-    /// Time that this record waited.
+    /// The longest time that a record waited for its acknowledgement.
     pub longest: Duration,
 }
 
@@ -61,7 +61,8 @@ impl Load {
     pub fn start(view: Arc<View>, topic: &'static str) -> Result<Self> {
         let mut connection = view.connect(view.state(topic)?.leader)?;
         admin::wait_served(&mut connection, topic, 1)?;
-        let start = admin::end_offsets(&mut connection, topic, 1)?.first().copied().flatten().context("no end")?;
+        let start =
+            admin::end_offsets(&mut connection, topic, 1)?.first().copied().flatten().context("no end offset")?;
         let producer = admin::producer_id(&mut connection)?;
         let shared = Arc::new(Shared {
             view,
@@ -126,7 +127,7 @@ impl Load {
                 return Ok(Resumed { after: slowest.at.saturating_sub(killed), longest: slowest.latency() });
             }
             drop(acknowledged);
-            ensure!(since.left_of(TIMEOUT).is_some(), "no record is acknowledged any more");
+            ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting for a record to be acknowledged");
             pause::short();
         }
     }
@@ -203,7 +204,7 @@ impl Shared {
         }
     }
 
-    /// Consumes until every acknowledged record is read. Returns their number.
+    /// Consumes until every acknowledged record is read. Returns the number of records read.
     fn consume(&self) -> Result<u64> {
         let (mut connection, mut consumed) = (None, 0u64);
         let mut since = Stopwatch::start();
@@ -233,7 +234,7 @@ impl Shared {
                     }
                 }
             }
-            ensure!(since.left_of(TIMEOUT * 2).is_some(), "nothing is consumed after record {consumed}");
+            ensure!(since.left_of(TIMEOUT * 2).is_some(), "timed out waiting to consume record {consumed}");
         }
     }
 

@@ -73,7 +73,7 @@ impl Nodes {
         self.0.iter().try_for_each(|node| node.process().as_ref().map_or(Ok(()), Process::ensure_running))
     }
 
-    /// Stops all nodes at once with a controlled shutdown, as far as the remaining majority allows it.
+    /// Stops all nodes at once with SIGTERM. A controlled shutdown is possible only while a majority is still running.
     pub fn stop(&self) {
         std::thread::scope(|scope| {
             for node in &self.0 {
@@ -136,7 +136,7 @@ impl Node {
 
     fn stop(&self) {
         let process = self.process().take();
-        // A node that does not stop in time has been killed.
+        // The error is ignored, because a node that does not stop in time is killed.
         let _ = process.map(|process| process.terminate(STOPPED));
     }
 

@@ -19,7 +19,7 @@ const TOPIC_ALREADY_EXISTS: i16 = 36;
 /// A client of the whole cluster.
 pub struct View {
     addresses: Vec<String>,
-    /// Index of the node that responded last; it gets the next request first.
+    /// Index of the node that responded last; the next request tries it first.
     first: AtomicUsize,
 }
 
@@ -43,7 +43,7 @@ impl View {
     /// The node does not listen.
     pub fn connect(&self, id: i32) -> Result<Connection> {
         let index = usize::try_from(id - 1).ok();
-        let address = index.and_then(|index| self.addresses.get(index)).with_context(|| format!("node {id}"))?;
+        let address = index.and_then(|index| self.addresses.get(index)).with_context(|| format!("no node {id}"))?;
         Connection::open(address)
     }
 
@@ -72,7 +72,7 @@ impl View {
         self.request(|connection| connection.call(9, &request))
     }
 
-    /// Waits until this number of brokers is unfenced.
+    /// Waits until at least this many brokers are unfenced.
     ///
     /// # Errors
     /// Time limit exceeded, or `still_run` reports a node that has exited.
@@ -107,7 +107,7 @@ impl View {
         Ok(partition.leader_id.0)
     }
 
-    /// Creates a topic with one partition. An existing topic is accepted.
+    /// Creates a topic with one partition. Also succeeds if the topic already exists.
     ///
     /// # Errors
     /// The request is rejected.
@@ -130,7 +130,7 @@ impl View {
     pub fn state(&self, topic: &str) -> Result<State> {
         let found = self.metadata(Some(topic))?;
         let topic = found.topics.first().context("no topic in the response")?;
-        let partition = topic.partitions.first().with_context(|| format!("error {}", topic.error_code))?;
+        let partition = topic.partitions.first().with_context(|| format!("Metadata error {}", topic.error_code))?;
         let mut isr: Vec<i32> = partition.isr_nodes.iter().map(|id| id.0).collect();
         isr.sort_unstable();
         Ok(State { leader: partition.leader_id.0, isr })

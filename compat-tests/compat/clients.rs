@@ -54,7 +54,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     entries
 }
 
-/// Writes the matrix into the docs.
+/// Writes the matrix of clients and scenarios into `docs/compatibility.md`.
 ///
 /// # Errors
 /// The run left out a part of the matrix.
@@ -151,5 +151,5 @@ fn authenticate(harness: &Harness, client: &Client, scenario: &str, topic: &str,
 
 fn check_stored(connection: &mut Connection, client: &Client, scenario: &str, topic: &str) -> Result<()> {
     let stored = stored::topic(connection, topic, PARTITIONS)?;
-    expected_records::check(client, scenario, &stored).context("what the broker stored")
+    expected_records::check(client, scenario, &stored).context("the stored records are not as expected")
 }

@@ -1,5 +1,5 @@
 //! Groups in a cluster of three nodes. With one replica of `__consumer_offsets`, a dead node stops the groups whose
-//! offsets it has; with three replicas, all groups survive it. The replication factor is raised from one to three while
+//! offsets it holds; with three replicas, all groups continue. The replication factor is raised from one to three while
 //! the groups commit.
 
 mod far_apart;
@@ -61,7 +61,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         Entry::isolated(format!("cluster mixed under ottla, {SECURE}"), mixed),
         Entry::isolated(format!("cluster mixed under ottla, {}", Release::Next.version()), mixed),
         Entry::isolated("cluster far apart", |harness, name| {
-            // One request may write 10,000 records, and the topic itself is one of them.
+            // One request may write at most 10,000 metadata records: one for the topic, and one per partition.
             let partitions = if harness.options.all { 9_999 } else { 2_000 };
             far_apart::run(harness.options.against, &harness.folder(name)?, partitions)
         }),
@@ -121,8 +121,8 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
     Ok(format!("{summary}; {commits} commits, none lost"))
 }
 
-/// Checks that the last acknowledged commit is returned. If stale reads are possible, it retries until the time limit:
-/// a lost commit does not come back.
+/// Checks that OffsetFetch returns the last acknowledged commit. If stale reads are possible, retries until the time
+/// limit. Retrying cannot hide a loss, because a lost commit never reappears.
 fn none_lost(run: &TestRun, member: &Member) -> Result<()> {
     let since = Stopwatch::start();
     loop {
@@ -146,12 +146,12 @@ struct ClusterTest<'a> {
 
 impl ClusterTest<'_> {
     fn run(&mut self) -> Result<String> {
-        self.wait_for_all(self.run.now(), "at first")?;
+        self.wait_for_all(self.run.now(), "startup")?;
         let before = self.until("every partition has one replica", 0, |it| it.replicas.len() == 1)?;
         let first = self.leader(&before, 0)?;
         let (stopped, continued) = self.kill_only_replica(first, &before)?;
 
-        // The topic is reassigned while the groups continue.
+        // `__consumer_offsets` is reassigned while the groups keep committing.
         let at = self.run.now();
         self.raise_replication_factor(&before)?;
         let after =
@@ -186,23 +186,23 @@ impl ClusterTest<'_> {
         let (stopped, others): (Vec<&Timeline>, Vec<&Timeline>) = self.timelines.iter().partition(is_on_node);
         ensure!(
             !stopped.is_empty() && !others.is_empty(),
-            "all groups are on the same side: {} of {GROUPS}",
+            "the node to kill should coordinate some but not all groups, yet it coordinates {} of {GROUPS}",
             stopped.len()
         );
         self.nodes.kill(id)?;
         let at = self.run.now();
-        self.wait_for_responses(&others, at, "a node without their offsets was killed")?;
+        self.wait_for_responses(&others, at, "a node other than its coordinator was killed")?;
         pause::until(Stopwatch::start(), IDLE_TIME);
         self.wait_for_missing_coordinator(&stopped, id)?;
         let response = stopped.iter().find(|timeline| timeline.first_response(at).is_some());
         ensure!(response.is_none(), "a commit succeeded without a replica: {response:?}");
         self.nodes.start(&[id])?;
-        self.wait_for_responses(&stopped, self.run.now(), "their node is back")?;
+        self.wait_for_responses(&stopped, self.run.now(), "its coordinator was restarted")?;
         Ok((stopped.len(), others.len()))
     }
 
-    /// Waits until FindCoordinator returns COORDINATOR_NOT_AVAILABLE for one of these groups, which is when the dead
-    /// node's session has expired.
+    /// Waits until FindCoordinator returns COORDINATOR_NOT_AVAILABLE for one of these groups. That happens once the
+    /// dead node's session has expired.
     fn wait_for_missing_coordinator(&self, stopped: &[&Timeline], dead: i32) -> Result<()> {
         let mut groups = (0..GROUPS).map(|n| format!("group-{n}"));
         let group = groups.find(|group| stopped.iter().any(|it| it.partition == partition_of(group, OFFSETS.1)));
@@ -214,7 +214,7 @@ impl ClusterTest<'_> {
             if code == COORDINATOR_NOT_AVAILABLE {
                 return Ok(());
             }
-            ensure!(since.left_of(TIMEOUT).is_some(), "FindCoordinator returned error {code} for a group without one");
+            ensure!(since.left_of(TIMEOUT).is_some(), "FindCoordinator returned {code} though the coordinator is dead");
             pause::short();
         }
     }

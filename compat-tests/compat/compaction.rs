@@ -65,8 +65,8 @@ fn tester(harness: &Harness, name: &str) -> Result<String> {
         let load = ["--messages", "300000", "--duplicates", "10", "--percent-deletes", "10", "--sleep", "2"];
         let args = [&load[..], &["--bootstrap-server", &target.address, "--compression-type", codec]].concat();
         let output = harness.tools.run("org.apache.kafka.tools.LogCompactionTester", &args)?.ok()?;
-        ensure!(output.contains("Data verification is completed"), "it printed\n{output}");
-        let produced = output.lines().find(|line| line.contains("rows of data produced")).context("no rows")?;
+        ensure!(output.contains("Data verification is completed"), "the tool did not verify the data:\n{output}");
+        let produced = output.lines().find(|line| line.contains("rows of data produced")).context("no row count")?;
         let reduced = produced.rsplit_once('(').and_then(|(_, rest)| rest.split('.').next()?.parse::<u32>().ok());
         ensure!(reduced >= Some(20), "too few records were removed: {produced}");
         target.ensure_running()?;

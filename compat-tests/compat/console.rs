@@ -1,5 +1,6 @@
-//! The console in a browser: finds a record among a million, shows why a group rebalanced, resets it, aborts a hanging
-//! transaction, moves replicas, and opens all pages with 10,000 partitions and 2,000 groups.
+//! Drives the web console in a browser: finds a record among a million, shows why a group rebalanced, resets the
+//! group's offsets, aborts a hanging transaction, moves replicas, and opens all pages with 10,000 partitions and 2,000
+//! groups.
 
 use std::fmt::Write as _;
 use std::path::Path;

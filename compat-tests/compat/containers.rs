@@ -36,7 +36,7 @@ const PYTHON: &[(&str, &str)] = &[
     ("containers.py", include_str!("../containers/python/containers.py")),
 ];
 
-/// Returns the checks. Their libraries are installed only for `--all`.
+/// Returns the checks. Those that install client libraries run only with `--all`, or when selected by name.
 pub fn entries(options: &Options) -> Vec<Entry> {
     let mut entries = vec![Entry::isolated("start in a container", start)];
     if options.all || options.names.iter().any(|name| name.contains("container")) {
@@ -148,7 +148,7 @@ fn python_home() -> Result<PathBuf> {
     })
 }
 
-/// Runs a program of `containers/` against Docker's API. Its output is the remark of the check.
+/// Runs a program from `containers/` against podman's Docker API. Returns its output as the check's summary.
 fn testcontainers(podman: &Podman, mut program: Command, home: &Path) -> Result<String> {
     let service = podman.serve_docker_api()?;
     program.env("DOCKER_HOST", service.address()).env("TESTCONTAINERS_RYUK_DISABLED", "true");

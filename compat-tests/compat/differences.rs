@@ -26,7 +26,7 @@ pub const DIFFERENCES: &[Difference] = &[
     },
 ];
 
-/// Returns the expressions of the lines to ignore for a check.
+/// Returns regular expressions that match the lines to ignore for a check.
 pub fn ignored_lines(name: &str) -> anyhow::Result<Vec<regex::Regex>> {
     let differences = DIFFERENCES.iter().filter(|it| name.starts_with(it.check));
     Ok(differences.map(|it| regex::Regex::new(it.line)).collect::<Result<_, _>>()?)

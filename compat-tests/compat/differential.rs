@@ -1,4 +1,4 @@
-//! Sends the same requests to the judged broker and to Apache Kafka, and compares the decoded responses.
+//! Sends the same requests to the broker under test and to Apache Kafka, and compares the decoded responses.
 
 use anyhow::Result;
 

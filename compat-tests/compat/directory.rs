@@ -26,7 +26,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     let pairs = if ours == kafka { vec![(kafka, kafka)] } else { vec![(ours, kafka), (kafka, ours)] };
     let mut entries = Vec::new();
     for (writer, reader) in pairs.iter().copied().filter(|_| ours != kafka) {
-        // The next release formats directories differently. By default, one check per direction runs.
+        // Apache Kafka's next release formats directories differently. By default, one check per direction runs.
         for (quorum, end) in [("dynamic", "SIGKILL"), ("static", "SIGTERM")] {
             if options.all || quorum == "dynamic" {
                 let name = check_name(writer, reader, quorum, end);
@@ -182,12 +182,12 @@ fn write_more(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
         configs,
         &[&["--entity-type", "topics", "--entity-name", "plain"][..], &change[..]].concat(),
     )?;
-    // Apache Kafka's broker applies the change a moment after the response of its controller.
+    // Apache Kafka's broker applies the change shortly after the controller has responded.
     let topics = "org.apache.kafka.tools.TopicCommand";
     let describe = ["--bootstrap-server", &broker.address(), "--describe", "--topic", "plain"];
     let since = Stopwatch::start();
     while harness.tools.run(topics, &describe)?.ok()?.contains("retention.ms") {
-        ensure!(since.left_of(TIMEOUT).is_some(), "the configuration is not deleted");
+        ensure!(since.left_of(TIMEOUT).is_some(), "the topic still has the deleted config retention.ms");
     }
     Ok(())
 }

@@ -36,18 +36,18 @@ pub struct Target {
 }
 
 impl Target {
-    /// Returns the path of the log directories without the `-N` suffix, if the broker was started here.
+    /// Returns the path of the log directories without the `-N` suffix, if the harness started the broker.
     pub fn log_dir_prefix(&self) -> Option<String> {
         let first = self.broker.as_ref()?.node().log_dirs().into_iter().next()?;
         first.to_str()?.strip_suffix("-0").map(str::to_owned)
     }
 
-    /// Returns the address of the controller, if the node was started here.
+    /// Returns the address of the controller, if the harness started the node.
     pub fn controller(&self) -> Option<String> {
         Some(format!("127.0.0.1:{}", self.broker.as_ref()?.node().controller_port()))
     }
 
-    /// Fails if a broker that was started here has ended.
+    /// Fails if a broker that the harness started has exited.
     pub fn ensure_running(&self) -> Result<()> {
         if let Some(cluster) = &self.cluster {
             let cluster = cluster.lock().unwrap_or_else(PoisonError::into_inner);
@@ -97,7 +97,7 @@ impl Harness {
         std::thread::scope(|scope| {
             let theirs = scope.spawn(|| start(Kind::Kafka, "reference"));
             let ours = start(self.options.against, "judged");
-            Ok((ours?, theirs.join().map_err(|_| anyhow!("a start panicked"))??))
+            Ok((ours?, theirs.join().map_err(|_| anyhow!("starting Apache Kafka panicked"))??))
         })
     }
 
@@ -108,7 +108,7 @@ impl Harness {
         std::thread::scope(|scope| {
             let theirs = scope.spawn(|| start(Kind::Kafka, "reference"));
             let ours = start(self.options.against, "judged");
-            Ok((ours?, theirs.join().map_err(|_| anyhow!("a start panicked"))??))
+            Ok((ours?, theirs.join().map_err(|_| anyhow!("starting Apache Kafka panicked"))??))
         })
     }
 

@@ -45,7 +45,7 @@ fn list(harness: &Harness, _: &str) -> Result<String> {
 /// Produces and consumes keys, headers, empty values, several partitions and several batches.
 fn round_trip(harness: &Harness, name: &str) -> Result<String> {
     let address = &harness.judged()?.address;
-    let codec = name.rsplit(' ').next().context("a codec")?;
+    let codec = name.rsplit(' ').next().context("the check's name should end with a codec")?;
     let topic = format!("k-{codec}");
     let (mut input, mut expected) = (String::new(), String::new());
     for n in 0..500 {

@@ -1,4 +1,4 @@
-//! Kafka's tools log in with tickets of MIT's KDC. Ottla must be built with `--features gssapi`.
+//! Kafka's tools log in with Kerberos tickets from an MIT KDC. Ottla must be built with `--features gssapi`.
 
 use std::path::{Path, PathBuf};
 
@@ -34,7 +34,7 @@ impl Clients {
         self.tools.run(&format!("org.apache.kafka.tools.{main}"), &[&common[..], args].concat())
     }
 
-    /// Writes the properties of a client with this principal, which expects a service of this name.
+    /// Writes the properties of a client that logs in as `principal` and uses `service` as the broker's service name.
     fn login(&self, principal: &str, keytab: &Path, service: &str) -> Result<PathBuf> {
         let path = self.folder.join(format!("{principal}-{service}.properties"));
         let text = format!(
@@ -77,12 +77,12 @@ fn logins(harness: &Harness, name: &str) -> Result<String> {
     let bob = clients.login("bob", &kdc.add("bob")?, "kafka")?;
     let refused = clients.run("TopicCommand", &bob, &["--list"])?;
     ensure!(refused.status != 0, "no rule matches this principal, but it is accepted");
-    // The KDC issues a ticket for the other service, which this broker's key cannot decrypt.
+    // The client gets a ticket for a different service. The broker cannot decrypt that ticket with its own key.
     kdc.add("other/localhost")?;
     let wrong = clients.login("alice", &keytab, "other")?;
     let refused = clients.run("TopicCommand", &wrong, &["--list"])?;
     let reason = "due to invalid credentials with SASL mechanism GSSAPI";
-    ensure!(refused.status != 0 && refused.stderr.contains(reason), "another service: {refused:?}");
+    ensure!(refused.status != 0 && refused.stderr.contains(reason), "expected a credentials error: {refused:?}");
     broker.stop()?;
     Ok(String::new())
 }

@@ -16,7 +16,7 @@ use crate::rng::Rng;
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Time until a killed node starts again, about as long as a JVM needs. If a node is back immediately, librdkafka
-/// reports its NOT_COORDINATOR to the application, and librdkafka's tests count that as a failure.
+/// passes the node's NOT_COORDINATOR error on to the application, and librdkafka's tests count that as a failure.
 const OUTAGE: Duration = Duration::from_secs(3);
 
 /// Starts three nodes, which create topics on first use.
@@ -34,7 +34,8 @@ pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
     Ok(nodes)
 }
 
-/// Kills and restarts a random node every 10 seconds until `work` ends. Returns its result and the number of kills.
+/// Kills and restarts a random node every 10 seconds until `work` ends. Returns the result of `work` and the number of
+/// kills.
 ///
 /// # Errors
 /// `work` fails, a node does not start again, or one has panicked.
@@ -53,7 +54,7 @@ pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Sen
             kills += 1;
             result = kill_one(nodes, &mut rng);
         }
-        let work = work.join().map_err(|_| anyhow!("it panicked"));
+        let work = work.join().map_err(|_| anyhow!("the workload panicked"));
         (result.and_then(|()| work?), kills)
     });
     nodes.check_health()?;

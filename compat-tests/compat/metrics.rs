@@ -40,7 +40,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
 
     let groups = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
     let expected = lags(&tool(groups, &["--describe", "--group", GROUP])?);
-    ensure!(expected.values().sum::<i64>() == 80, "{expected:?}");
+    ensure!(expected.values().sum::<i64>() == 80, "the lags do not add up to 80: {expected:?}");
     for (partition, lag) in &expected {
         let labels = format!("{{consumergroup=\"{GROUP}\",topic=\"{TOPIC}\",partition=\"{partition}\"}}");
         wait_for(&cluster, &format!("\nkafka_consumergroup_lag{labels} {lag}\n"))?;

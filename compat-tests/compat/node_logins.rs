@@ -1,5 +1,5 @@
-//! Three nodes that log in to each other with tokens or tickets, which are refreshed while records are replicated. The
-//! producer logs in the same way.
+//! Three nodes that log in to each other with OAuth tokens or Kerberos tickets, which are refreshed while records are
+//! replicated. The producer logs in the same way.
 
 use anyhow::{Context, Result, ensure};
 
@@ -91,7 +91,7 @@ fn replicate(
         tools.run(&format!("org.apache.kafka.tools.{tool}"), &args)?.ok()
     };
     run("TopicCommand", &["--create", "--topic", "t", "--partitions", "6"])?;
-    // With acks=all each record needs the followers.
+    // With acks=all a record is acknowledged only after the followers have fetched it.
     let load = ["--topic", "t", "--num-records", "3000", "--throughput", "200", "--record-size", "100"];
     run("ProducerPerformance", &load)?;
     let described = run("TopicCommand", &["--describe", "--topic", "t"])?;

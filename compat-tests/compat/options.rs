@@ -47,7 +47,7 @@ impl Options {
                 "--against" => match value()?.as_str() {
                     "kafka" => options.against = Kind::Kafka,
                     "ottla" => options.against = Kind::Ottla,
-                    other => bail!("--against kafka or --against ottla, not {other}"),
+                    other => bail!("--against must be kafka or ottla, not {other}"),
                 },
                 flag if flag.starts_with('-') => bail!("there is no option {flag}"),
                 name => options.names.push(name.to_owned()),

@@ -57,7 +57,7 @@ mod tests {
         assert_eq!(
             replaced(&expected, "a", "new").as_deref(),
             Some(expected.as_str()),
-            "a second replacement changes nothing"
+            "a second replacement should change nothing"
         );
         assert_eq!(replaced(page, "c", "new"), None);
         assert_eq!(replaced("<!-- a: end --> <!-- a: begin -->", "a", "new"), None);

@@ -1,4 +1,4 @@
-//! Producers and consumers that send and fetch as fast as they may are held to their quotas.
+//! Checks that producers and consumers running at full speed are throttled to their quotas.
 
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         for (who, rate) in rates {
             let (bytes, _) = rate.map_err(|_| anyhow!("{who} panicked"))?.with_context(|| format!("{name}: {who}"))?;
             let share = bytes as f64 / (time.as_secs_f64() * f64::from(QUOTA));
-            ensure!((share - 1.0).abs() <= TOLERANCE, "{who} has {:.1} % of its quota", share * 100.0);
+            ensure!((share - 1.0).abs() <= TOLERANCE, "{who} used {:.1} % of its quota", share * 100.0);
             report.push(format!("{who} {:.1} %", share * 100.0));
         }
         Ok(report.join(", "))
@@ -65,7 +65,7 @@ fn consume(connection: &mut Connection, client_id: &str, time: Duration) -> Resu
     let (since, mut bytes, mut next) = (Stopwatch::start(), 0, 0);
     while since.left_of(time).is_some() {
         let mut frame = frames::fetch(TOPIC, &[(1, next)], BATCH as i32, 0)?;
-        frame.get_mut(CLIENT_ID).context("a client id")?.copy_from_slice(client_id.as_bytes());
+        frame.get_mut(CLIENT_ID).context("the frame should contain a client id")?.copy_from_slice(client_id.as_bytes());
         // A throttled response has no partition.
         for (_, high_watermark, records) in frames::decode_fetch(connection.exchange(frame)?)? {
             bytes += records.len();

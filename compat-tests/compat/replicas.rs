@@ -53,7 +53,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     test.cluster.kill(c)?;
     test.load("while one is dead")?;
     test.cluster.start_again(c)?;
-    // A partition with two replicas would have no leader if the other one were not in sync.
+    // Node `c` must rejoin the ISR before `a` stops, or the partition that only these two host would have no leader.
     test.all_in_sync()?;
     test.cluster.stop(a)?;
     test.load("while one is stopped")?;
@@ -106,7 +106,7 @@ impl ReplicaTest<'_> {
             if behind.trim().is_empty() {
                 return Ok(());
             }
-            ensure!(since.left_of(TIMEOUT).is_some(), "not in sync again: {behind}");
+            ensure!(since.left_of(TIMEOUT).is_some(), "partitions are still under-replicated: {behind}");
         }
     }
 
@@ -130,15 +130,15 @@ impl ReplicaTest<'_> {
     /// Runs the tool over all topics until it prints a matching line, and returns all lines up to that one. The tool
     /// never ends by itself.
     ///
-    /// The tool's threads write to maps that are not thread-safe, so that a response is sometimes lost. It is run again
-    /// then.
+    /// The tool's threads write to maps that are not thread-safe, so a response is sometimes lost. In that case the
+    /// tool is run again.
     fn verify(&self, ends: impl Fn(&str) -> bool) -> Result<Vec<String>> {
         for _ in 0..ATTEMPTS {
             if let Some(lines) = self.verify_once(&ends)? {
                 return Ok(lines);
             }
         }
-        bail!("{ATTEMPTS} times the tool lost a response: {}", std::fs::read_to_string(&self.output)?)
+        bail!("the tool lost a response in all {ATTEMPTS} runs: {}", std::fs::read_to_string(&self.output)?)
     }
 
     /// Returns `None` if the tool lost a replica's response.
@@ -172,8 +172,8 @@ impl ReplicaTest<'_> {
         }
     }
 
-    /// Changes a byte of the first batch in this node's replica, and its CRC, while the node is down. Only a comparison
-    /// of replicas finds that. Returns the batch's last offset.
+    /// Changes a byte of the first batch in this node's replica while the node is down. The CRC is updated to match, so
+    /// only a comparison of replicas can detect the change. Returns the batch's last offset.
     fn corrupt_first_batch(&mut self, id: i32) -> Result<i64> {
         let node = self.cluster.broker(id)?.node().clone();
         self.cluster.stop(id)?;

@@ -2,13 +2,13 @@
 //!
 //! A line has one command: the short name of one of Kafka's tools with its arguments, or one of
 //! - `produce TOPIC PARTITION COUNT [CODEC]`: produces records with kcat;
-//! - `transaction ID TOPIC END`: writes a transaction to partition 0, which ends with `commit` or `abort`, or stays `open`
-//!   or `hanging`, without a coordinator that knows the partition;
+//! - `transaction ID TOPIC END`: writes a transaction to partition 0. END is `commit`, `abort`, `open`,
+//!   or `hanging` (open, but the partition was never added to the transaction);
 //! - `ottla ARGS`: runs a command of `ottla` against the broker;
 //! - `file NAME TEXT`: writes a file. In later arguments, `{dir}` is its directory and `{data}` is a broker's own
 //!   `log.dirs` without the suffix `-0` or `-1`;
 //! - `save NAME COMMAND`: runs a command and also writes its output to a file;
-//! - `member NAME ARGS`: starts a console consumer that runs in parallel to the following commands;
+//! - `member NAME ARGS`: starts a console consumer that runs in parallel with the following commands;
 //! - `ended NAME`: waits for that consumer to end and returns its output;
 //! - `kill NODE`, `stop NODE`, `start NODE`: kills, stops or starts a node of a cluster;
 //! - `await REGEX COMMAND`: repeats a command until its output matches.

@@ -1,4 +1,4 @@
-//! Scripts of Kafka's command line tools, run against the judged broker and Apache Kafka.
+//! Scripts that call command line tools. Each runs against both the broker under test and Apache Kafka.
 
 use anyhow::{Context, Result};
 
@@ -18,7 +18,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("tools clients", include_str!("../scripts/clients.txt")),
 ];
 
-/// These scripts list everything of a kind, or change the broker, so they run on brokers of their own.
+/// These scripts list all groups or quotas, or reconfigure the broker, so they run on brokers of their own.
 const ISOLATED: &[(&str, &str)] = &[
     ("tools groups", include_str!("../scripts/groups.txt")),
     ("tools consumer groups", include_str!("../scripts/groups-consumer.txt")),

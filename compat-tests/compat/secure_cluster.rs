@@ -77,10 +77,10 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         cluster.start_again(node)?;
     }
     // Each record is stored once: the producer is idempotent, and sends again what was not acknowledged.
-    let report = producer.recv_timeout(LIMIT).context("the producer does not end")?.ok()?;
+    let report = producer.recv_timeout(LIMIT).context("the producer did not exit in time")?.ok()?;
     let offsets = run("GetOffsetShell", &["--topic", "t"])?;
     let stored: u32 = offsets.lines().filter_map(|line| line.rsplit(':').next()?.parse::<u32>().ok()).sum();
-    ensure!(stored == RECORDS, "{stored} records are stored\n{offsets}{report}");
+    ensure!(stored == RECORDS, "records were lost or duplicated: {stored} are stored\n{offsets}{report}");
     cluster.end(true)?;
     Ok(format!("{stored} records, 3 kills, 3 new certificates"))
 }

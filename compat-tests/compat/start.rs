@@ -20,7 +20,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     for _ in 0..3 {
         let node = Node::new(&harness.folder(name)?, Layout::default())?;
         if kind == Kind::Kafka {
-            // Apache Kafka does not format by itself.
+            // Apache Kafka does not format its log directories at startup.
             node.format(kind)?;
         }
         let broker = node.start_without_format(kind)?;

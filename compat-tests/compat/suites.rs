@@ -48,7 +48,8 @@ trait Suite: Sync {
     /// Returns all tests, as listed by the suite itself.
     fn tests(&self) -> Result<Vec<String>>;
 
-    /// Returns the check that runs this test: one of the same name, or one shared by all tests of the same process.
+    /// Returns the name of the check that runs this test: by default, the test's own name. Tests that run in the same
+    /// process share a check.
     fn check(&self, test: &'static str) -> String {
         test.to_owned()
     }
@@ -58,7 +59,7 @@ trait Suite: Sync {
         false
     }
 
-    /// Returns the broker layout that a check needs, and a name for it.
+    /// Returns the broker layout that a check needs, and a name for that layout.
     fn broker(&self, check: &str) -> (&'static str, Layout);
 
     /// Runs the tests of one check, and returns the outcome of each test that reported one.
@@ -109,8 +110,8 @@ pub fn entries(options: &Options) -> Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// Returns true if the test is selected. A test that is known to fail may take its whole time limit, so those with a
-/// long one run only with `--all` or against Apache Kafka.
+/// Returns true if the test is selected. A test that is known to fail may take its whole time limit, so such tests with
+/// a long limit run only with `--all` or against Apache Kafka.
 fn is_selected(row: &Row, options: &Options) -> bool {
     match row.verdict {
         Verdict::Pass | Verdict::Racy => true,
@@ -218,7 +219,8 @@ fn run_under_kills(harness: &Harness, name: &str) -> Result<String> {
     Ok(format!("{kills} kills of brokers"))
 }
 
-/// Deletes the topics whose names contain the name of a test, so that a second try does not find those of the first.
+/// Deletes the topics whose names contain the name of a test, so that a second try does not find topics left by the
+/// first.
 fn delete_topics(address: &str, rows: &[Row]) -> Result<()> {
     let mut connection = Connection::open(address)?;
     let names: Vec<&str> = rows.iter().filter_map(|row| row.test.split_once('_')).map(|(_, name)| name).collect();

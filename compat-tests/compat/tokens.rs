@@ -1,4 +1,5 @@
-//! A delegation token's life, with Kafka's tools: created with a password, then used for logins until it expires.
+//! Tests the lifecycle of a delegation token with Kafka's tools. A user who has logged in with a password creates the
+//! token, which is then used for logins until it expires.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -42,14 +43,20 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     run("TopicCommand", &token, &["--create", "--topic", "by-token"])?.ok()?;
     let refused = tokens(&token, &create)?;
     let reason = "Delegation Token requests are not allowed";
-    ensure!(refused.status != 0 && refused.stderr.contains(reason), "a token for a token: {refused:?}");
+    ensure!(
+        refused.status != 0 && refused.stderr.contains(reason),
+        "a token login should not create tokens: {refused:?}"
+    );
 
     tokens(&alice, &["--renew", "--renew-time-period", "3600000", "--hmac", hmac])?.ok()?;
     run("TopicCommand", &token, &["--describe", "--topic", "by-token"])?.ok()?;
     tokens(&alice, &["--expire", "--expiry-time-period", "-1", "--hmac", hmac])?.ok()?;
     let refused = run("TopicCommand", &token, &["--list"])?;
     let reason = "SaslAuthenticationException";
-    ensure!(refused.status != 0 && refused.stderr.contains(reason), "the token has expired: {refused:?}");
+    ensure!(
+        refused.status != 0 && refused.stderr.contains(reason),
+        "no login error for the expired token: {refused:?}"
+    );
     let described = tokens(&alice, &["--describe", "--owner-principal", "User:alice"])?.ok()?;
     ensure!(!described.contains(id), "the expired token is still described\n{described}");
     run_ottla(&secure.address, &alice)?;
@@ -71,7 +78,7 @@ fn run_ottla(address: &str, login: &Path) -> Result<()> {
     let wait_until = |is_listed: bool| -> Result<()> {
         let since = Stopwatch::start();
         while ottla(&["list"])?.contains("User:bob") != is_listed {
-            ensure!(since.left_of(TIMEOUT).is_some(), "the token is listed: {}", !is_listed);
+            ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting for the token list (listed: {})", !is_listed);
         }
         Ok(())
     };

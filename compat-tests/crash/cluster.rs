@@ -55,7 +55,7 @@ const TOPIC: &str = "raw";
 const PARTITIONS: i32 = 6;
 /// The offsets topic and its default number of partitions.
 const OFFSETS: (&str, i32) = ("__consumer_offsets", 50);
-/// Topics of every test.
+/// Topics that every cluster test uses, with their partition counts.
 const TOPICS: &[(&str, i32)] = &[(TOPIC, PARTITIONS), OFFSETS];
 const WORKLOAD: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_batch: 4, make: raw };
 /// Time limit that covers a broker session timeout and an election on a busy machine.
@@ -133,7 +133,7 @@ fn run_rounds(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
     };
     let ids = nodes.ids();
     let disk = match plan.act {
-        Some(Act::Full) => Some(SmallDisk::mount(&nodes.log_dir(1)?).context("a small disk")?),
+        Some(Act::Full) => Some(SmallDisk::mount(&nodes.log_dir(1)?).context("cannot mount a small disk")?),
         _ => None,
     };
     let disks = match plan.act {
@@ -308,7 +308,8 @@ impl Cluster<'_> {
                 return Ok(all);
             }
             if since.left_of(TIMEOUT).is_none() {
-                let (timeline, _) = self.timelines.iter().zip(took).find(|(_, took)| took.is_none()).context("none")?;
+                let (timeline, _) =
+                    self.timelines.iter().zip(took).find(|(_, took)| took.is_none()).context("no client is waiting")?;
                 let (what, topic, partition) = (timeline.kind.text(), timeline.topic, timeline.partition);
                 self.nodes.check_health()?;
                 let state = self.connect_except(0).and_then(|mut it| state::partitions(&mut it));
@@ -342,7 +343,7 @@ impl Cluster<'_> {
             let same = now.iter().zip(consumed).take_while(|(a, b)| a == b).count();
             ensure!(
                 now.len() == consumed.len() && same == consumed.len(),
-                "{TOPIC}-{}: a consumer has read {} records, there are {}; the first {same} are the same",
+                "{TOPIC}-{}: a consumer has read {} records and the log has {}; the first {same} match",
                 load.partition,
                 consumed.len(),
                 now.len()

@@ -79,7 +79,7 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
         let mut connection = Connection::open(&site.address())?;
         admin::wait_served(&mut connection, TOPIC, PARTITIONS)?;
         let still: Vec<_> = unfinished(&folders)?.into_iter().filter(|file| left.contains(file)).collect();
-        ensure!(still.is_empty(), "round {round}: the restart has left {still:?}");
+        ensure!(still.is_empty(), "round {round}: the restart did not remove {still:?}");
         let records = verify(&mut connection, &loads).with_context(|| format!("after round {round}, {hit}"))?;
         let acknowledged: u64 = loads.iter().map(Load::acknowledged).sum();
         say(&format!("round {round}: {acknowledged} acknowledged, {records} left; killed with {hit}"));
@@ -97,8 +97,8 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
     Ok(())
 }
 
-/// Runs a last round without a kill: batches in flight are sent again, every record is there, and no unfinished files
-/// remain.
+/// Runs a last round without a kill: batches in flight are sent again, each key must have its last value, and no
+/// unfinished files may remain.
 fn run_last_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) -> Result<()> {
     let stop = AtomicBool::new(false);
     run_loads(loads, &running.address(), &[1; PRODUCERS], &stop, |stop| {
@@ -134,8 +134,8 @@ fn verify(connection: &mut Connection, loads: &[Load]) -> Result<usize> {
     Ok(records)
 }
 
-/// Produces for at least `least`, and kills the broker when a file of the targeted compaction stage appears, or two
-/// seconds later.
+/// Produces for at least `least`, and kills the broker when a file of the targeted compaction stage appears. Waits at
+/// most two seconds for such a file.
 fn load_and_kill(
     running: Running,
     loads: &mut [Load],
@@ -189,7 +189,7 @@ fn unfinished(folders: &[PathBuf]) -> Result<Vec<(PathBuf, u64)>> {
     Ok(found)
 }
 
-/// Returns the last stage of compaction that these files belong to.
+/// Names the interrupted stage of compaction: the first suffix in [`UNFINISHED`] that one of these files has.
 fn stage(left: &[(PathBuf, u64)]) -> &'static str {
     let with = |suffix: &str| left.iter().any(|(path, _)| path.to_string_lossy().ends_with(suffix));
     UNFINISHED.into_iter().find(|suffix| with(suffix)).unwrap_or("nothing unfinished")

@@ -14,7 +14,7 @@ const AT_ONCE: usize = 50;
 /// and in the topics listed in `and` (name and partition count).
 ///
 /// # Errors
-/// The tool reports a fault; the error has its line.
+/// The tool reports a fault; the error quotes that line of the output.
 pub fn all(log_dir: &Path, and: &[(&str, i32)]) -> Result<String> {
     let mut files = Vec::new();
     for partition in std::fs::read_dir(log_dir)? {

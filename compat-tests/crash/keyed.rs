@@ -13,13 +13,14 @@ pub const TOPIC: &str = "keyed";
 pub const PARTITIONS: i32 = 2;
 /// Number of keys of each producer; producers share none.
 const KEYS: u64 = 500;
-/// Timestamp of record 0. A record's timestamp is this plus its number, which identifies tombstones too.
+/// Timestamp of record 0. A record's timestamp is this plus its number, so even a tombstone, which has no value, can be
+/// identified.
 const EPOCH_MS: i64 = 1_700_000_000_000;
 
 /// Updates and tombstones of a few keys.
 pub const KEYED: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_batch: 20, make };
 
-/// The same without tombstones: every written key is kept.
+/// Like [`KEYED`], but without tombstones: every written key is kept.
 pub const KEPT: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_batch: 20, make: make_kept };
 
 /// Returns the key of the record with this number, and whether it is a tombstone.
@@ -70,7 +71,7 @@ pub fn last_records(batches: &[StoredBatch], tombstones: bool) -> Result<BTreeMa
     let mut numbers: BTreeMap<usize, u64> = BTreeMap::new();
     for record in batches.iter().flat_map(|batch| &batch.records) {
         let offset = record.offset;
-        let n = u64::try_from(record.timestamp - EPOCH_MS).with_context(|| format!("the time of offset {offset}"))?;
+        let n = u64::try_from(record.timestamp - EPOCH_MS).with_context(|| format!("bad timestamp at {offset}"))?;
         let key = record.key.as_deref().and_then(|key| std::str::from_utf8(key).ok());
         let words = key.and_then(|key| key.split_once(':')).context("a key of an unknown producer")?;
         let producer: usize = words.0.parse()?;
@@ -201,7 +202,7 @@ mod tests {
             (&compacted, 5, "and is at"),
         ] {
             let error = check(log, base).expect_err(words);
-            assert!(error.contains(words), "{error:?} is not {words:?}");
+            assert!(error.contains(words), "{error:?} should contain {words:?}");
         }
     }
 

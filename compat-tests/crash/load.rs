@@ -21,14 +21,14 @@ pub struct Workload {
     /// Highest number of records in a batch.
     pub max_batch: u64,
     /// Makes a batch. Arguments are the producer's number, the number of the first record, the number of records, the
-    /// producer state, and random numbers.
+    /// producer state, and a random number generator.
     pub make: fn(usize, u64, u64, Producer, &mut Rng) -> Result<Vec<u8>>,
 }
 
 /// Numbered values without keys; none may be lost.
 pub const RAW: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_batch: 20, make: raw };
 
-/// Number of batches for which a broker detects duplicates of an idempotent producer.
+/// Maximum number of batches in flight. A broker detects duplicates only among a producer's last five batches.
 pub const IN_FLIGHT: usize = 5;
 
 /// An unacknowledged batch. Every retry sends the same bytes.
@@ -226,7 +226,7 @@ pub fn raw(number: usize, first: u64, count: u64, producer: Producer, rng: &mut 
     batch(values.iter().map(Vec::as_slice), Some(producer), i64::try_from(stopwatch::now_ms())?)
 }
 
-/// Returns the length of a value: mostly 40 bytes, sometimes 1,000.
+/// Returns the length of a value's random part: mostly 40 bytes, sometimes 1,000.
 fn value_len(n: u64) -> usize {
     if n.is_multiple_of(16) { 1000 } else { 40 }
 }

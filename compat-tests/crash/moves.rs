@@ -72,7 +72,7 @@ impl Moves {
     }
 }
 
-/// Returns true if the directory has a partition of a topic.
+/// Returns true if the directory holds any partition other than the metadata log.
 pub fn has_logs(dir: &Path) -> bool {
     let names = std::fs::read_dir(dir).into_iter().flatten().filter_map(Result::ok).map(|entry| entry.file_name());
     names.into_iter().any(|name| {

@@ -31,12 +31,12 @@ use records::{PLAIN, Records, SYNCED};
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 /// Time limit for a controlled shutdown.
 const STOPPED: Duration = Duration::from_secs(60);
-/// Topic of the committed offsets. It is never deleted, because its offsets would be deleted with it.
+/// Topic for which offsets are committed. It is never deleted, because its offsets would be deleted with it.
 const ANCHOR: &str = "anchor";
 /// Additional configuration of the node.
 const KEYS: &[(&str, &str)] = &[("offsets.topic.num.partitions", "2"), ("log.segment.delete.delay.ms", "2000")];
 
-/// Events before a power cut.
+/// Scenario of a round with a power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Act {
     /// Load until the power cut.
@@ -45,7 +45,7 @@ enum Act {
     Stop,
     /// Some seconds without load.
     Rest,
-    /// A topic with deleted records is deleted, and created again with the same name.
+    /// DeleteRecords advances a topic's log start offsets. Then the topic is deleted and recreated.
     Again,
     /// A second power cut during recovery.
     Twice,
@@ -111,7 +111,7 @@ fn pause_all_threads(process: &Process) {
     }
 }
 
-/// Runs rounds on each file system, fewer on the second; `act` selects one scenario.
+/// Runs rounds on each file system, a quarter as many on the second one; `act` selects one scenario.
 ///
 /// # Errors
 /// A synced record is lost, the log has records that it must not have, or a node does not start.
@@ -228,7 +228,7 @@ impl Node {
         ))
     }
 
-    /// Runs all clients for a while, then `end`, and stops them.
+    /// Runs all clients for a while, calls `end`, and stops the clients.
     fn load(&mut self, running: &Running, most_ms: u64, end: impl FnOnce(&Disk) -> Result<()>) -> Result<()> {
         let address = running.address();
         let span = Duration::from_millis(50 + self.rng.below(most_ms));

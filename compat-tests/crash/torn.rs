@@ -1,4 +1,4 @@
-//! Torn writes as a power failure leaves them after the last whole batch: a part of a batch, or a whole one with a
+//! Simulates the torn writes that a power failure leaves at the end of a log: a partial batch, or a whole one with a
 //! wrong byte.
 
 use std::io::{Read, Write};

@@ -65,7 +65,7 @@ pub fn verify_partition(found: &[(i64, Vec<u8>)], loads: &[&Load]) -> Result<()>
         of_producer.push(*offset);
     }
     for (load, offsets) in loads.iter().zip(&offsets) {
-        ensure!(offsets.len() as u64 <= load.sent(), "producer {} never sent so many", load.number);
+        ensure!(offsets.len() as u64 <= load.sent(), "producer {} never sent so many records", load.number);
         for (first, count, base) in load.acks() {
             for (n, offset) in (*first..first + count).zip(*base..) {
                 let is = usize::try_from(n).ok().and_then(|n| offsets.get(n));
@@ -108,7 +108,7 @@ mod tests {
             (&["0:0:", "5:0:"], "unknown producer"),
         ] {
             let error = check(log).expect_err(words);
-            assert!(error.contains(words), "{error:?} is not {words:?}");
+            assert!(error.contains(words), "{error:?} should contain {words:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Random ACLs and authorization requests, decided by Apache Kafka's own `StandardAuthorizer` in a JVM and by Ottla's.
-//! The lines of both audit logs must be equal.
+//! Gives the same random ACLs and authorization requests to Apache Kafka's `StandardAuthorizer`, running in a JVM, and
+//! to Ottla's authorizer. Both must write the same audit log lines.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
@@ -28,7 +28,7 @@ const HOSTS: &[&str] = &["10.0.0.1", "10.0.0.2", "0:0:0:0:0:0:0:1"];
 /// Compares 100,000 decisions.
 ///
 /// # Errors
-/// A decision differs; the error has the ACLs.
+/// A decision differs; the error lists the ACLs.
 pub fn run(folder: &Path, seed: u64) -> Result<String> {
     let (program, logging) = (folder.join("Authorize.java"), folder.join("log4j2.xml"));
     std::fs::write(&program, PROGRAM)?;
@@ -77,7 +77,7 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
         let mut expected = Vec::new();
         for _ in 0..QUESTIONS {
             let principal = one(&mut rng, PRINCIPALS);
-            let (principal_type, name) = principal.split_once(':').context("a principal without a type")?;
+            let (principal_type, name) = principal.split_once(':').context("the principal has no type")?;
             let host = one(&mut rng, HOSTS);
             let principal = KafkaPrincipal { principal_type: principal_type.into(), name: name.into() };
             let client = Client::new(&principal, host.to_owned());
@@ -101,14 +101,14 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
             ensure!(answer == expected, "Apache Kafka: {answer}\njudged:       {expected}\nafter\n{script}");
         }
     }
-    Ok(format!("{} decisions compared, {allowed} of them allow", SETS * QUESTIONS))
+    Ok(format!("{} decisions compared, {allowed} requests for a named resource allowed", SETS * QUESTIONS))
 }
 
 fn one<'a>(rng: &mut Rng, values: &[&'a str]) -> &'a str {
     values.get(rng.index(values.len())).copied().unwrap_or_default()
 }
 
-/// Returns a short name, so that many are prefixes of others.
+/// Returns a short name, so that many names are prefixes of others.
 fn random_name(rng: &mut Rng, in_acl: bool) -> String {
     if in_acl && rng.below(4) == 0 {
         return "*".to_owned();

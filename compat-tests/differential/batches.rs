@@ -34,7 +34,7 @@ pub struct DraftRecord {
     pub headers: Vec<(String, Option<String>)>,
 }
 
-/// Returns an uncompressed batch with a record for each timestamp, with keys, without a producer id. The first
+/// Returns an uncompressed batch with one keyed record per timestamp and no producer id. The first
 /// timestamp is the base timestamp.
 pub fn draft(times: &[i64]) -> DraftBatch {
     let first = times.first().copied().unwrap_or(0);
@@ -167,7 +167,7 @@ fn decompress(codec: i16, bytes: &[u8]) -> Result<Vec<u8>> {
             };
             while let Some((length, after)) = rest.split_first_chunk::<4>() {
                 let Some((block, after)) = after.split_at_checked(u32::from_be_bytes(*length) as usize) else {
-                    bail!("an incomplete block")
+                    bail!("a snappy block is incomplete")
                 };
                 out.extend(snap::raw::Decoder::new().decompress_vec(block)?);
                 rest = after;
@@ -175,12 +175,13 @@ fn decompress(codec: i16, bytes: &[u8]) -> Result<Vec<u8>> {
         }
         3 => drop(lz4_flex::frame::FrameDecoder::new(bytes).read_to_end(&mut out)?),
         4 => out = zstd::decode_all(bytes)?,
-        other => bail!("codec {other}"),
+        other => bail!("unknown codec {other}"),
     }
     Ok(out)
 }
 
-/// Returns one line for each batch. Compressed records are decompressed first, since encoders differ.
+/// Returns one line for each batch, then a summary line. Compressed records are decompressed first, since encoders
+/// differ.
 pub fn lines(partition: i32, bytes: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut whole = 0;

@@ -21,7 +21,7 @@ const LOGIN: &str = "unsecuredLoginStringClaim_sub=\"broker\"";
 /// The message with which a client acknowledges the server's error challenge (RFC 7628).
 const CONFIRMATION: &[u8] = b"\x01";
 
-/// The messages of the clients, each with a label.
+/// The initial SASL messages to send to each listener, as pairs of label and message.
 struct Messages {
     unsecured: Vec<(String, String)>,
     signed: Vec<(String, String)>,
@@ -33,7 +33,8 @@ struct Messages {
 /// The file cannot be written.
 pub fn create_key(keys: &Path) -> Result<EncodingKey> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-    let (x, y) = key.der_bytes().get(1..).and_then(|point| point.split_at_checked(32)).context("no point")?;
+    let (x, y) =
+        key.der_bytes().get(1..).and_then(|point| point.split_at_checked(32)).context("the key is too short")?;
     let jwk = json!({"kty": "EC", "crv": "P-256", "kid": "one", "x": url(x), "y": url(y), "use": "sig"});
     let unknown = json!({"kty": "new", "kid": "two"});
     std::fs::write(keys, json!({"keys": [unknown, jwk]}).to_string())?;
@@ -99,7 +100,7 @@ fn messages(signing: &EncodingKey) -> Result<Messages> {
         signed.push((label.to_owned(), message(&token)));
     }
     for messages in [&mut unsecured, &mut signed] {
-        let (_, valid) = messages.first().cloned().context("no message")?;
+        let (_, valid) = messages.first().cloned().context("the list of messages is empty")?;
         for (label, message) in [
             ("the user's own id", valid.replace("n,,", "n,a=alice,")),
             ("another id", valid.replace("n,,", "n,a=bob,")),
@@ -125,7 +126,7 @@ fn url(bytes: &[u8]) -> String {
     base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// Starts a node, and lets a client log in with each message.
+/// Starts a node, and attempts a login with each message.
 ///
 /// # Errors
 /// The node does not start.
@@ -146,7 +147,7 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &Encodi
         .with("sasl.oauthbearer.expected.audience", "kafka,other")
         .with("sasl.oauthbearer.expected.issuer", "idp");
     let mut client = Client::new(Node::new(dir, layout)?.start(kind)?)?;
-    // Create the tokens only now: a start may take longer than the 30 seconds of clock skew that the broker allows.
+    // Create the tokens only now: startup may take longer than the 30 seconds of clock skew that the broker allows.
     let messages = messages(signing)?;
     for (part, port, messages) in
         [("unsecured tokens", unsecured, &messages.unsecured), ("signed tokens", signed, &messages.signed)]

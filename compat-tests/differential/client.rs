@@ -27,13 +27,14 @@ use crate::raw::Connection;
 use crate::raw::connection::frame;
 use crate::schema::{Schemas, Value};
 
-/// A topic whose configuration is changed to see that the broker has applied all earlier changes.
+/// A topic whose configuration serves as a barrier: once a change to it is visible, the broker has applied all earlier
+/// metadata changes.
 pub const BARRIER_TOPIC: &str = "zz-barrier";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Time after which a configuration change that has not been applied is sent again.
 const RETRY_AFTER: Duration = Duration::from_secs(3);
 
-/// A request and its response as text.
+/// The label of a request, and its response as text.
 #[derive(Clone, Debug)]
 pub struct Step {
     pub label: String,
@@ -44,7 +45,7 @@ pub struct Step {
     pub took_ms: u128,
 }
 
-/// A client of one broker. It never sees the responses of the other one, so both get the same requests.
+/// A client of one of the two brokers being compared. It never sees the responses of the other broker.
 pub struct Client {
     address: String,
     log_dir: String,
@@ -54,13 +55,13 @@ pub struct Client {
     steps: Vec<Step>,
     changes: u32,
     broker: Option<Broker>,
-    /// The user of new connections; `None` on listeners without a login.
+    /// The user that new connections log in as; `None` on listeners without a login.
     user: Option<&'static str>,
     watch: Stopwatch,
 }
 
 impl Client {
-    /// Connects to a broker and owns it: the broker stops with the client.
+    /// Connects to a broker and takes ownership of it. The broker stops when the client is dropped.
     ///
     /// # Errors
     /// The broker does not respond.
@@ -115,15 +116,15 @@ impl Client {
     /// Connects to the controller listener of the same node.
     ///
     /// # Errors
-    /// The caller owns the broker.
+    /// This client does not own the broker.
     pub fn connect_to_controller(&mut self) -> Result<()> {
-        let broker = self.broker.as_ref().context("the caller owns the broker")?;
+        let broker = self.broker.as_ref().context("this client does not own the broker")?;
         self.connection = None;
         self.address = format!("127.0.0.1:{}", broker.node().controller_port());
         Ok(())
     }
 
-    /// Sends further requests as a user, whose password is `secret`, to the listener on this port.
+    /// Sends further requests to the listener on this port, logged in as `user` with the password `secret`.
     pub fn log_in(&mut self, port: u16, user: &'static str) {
         self.connection = None;
         self.address = format!("127.0.0.1:{port}");
@@ -168,9 +169,9 @@ impl Client {
     /// Returns the cluster id.
     ///
     /// # Errors
-    /// The caller owns the broker.
+    /// This client does not own the broker.
     pub fn cluster_id(&self) -> Result<String> {
-        let broker = self.broker.as_ref().context("the caller owns the broker")?;
+        let broker = self.broker.as_ref().context("this client does not own the broker")?;
         Ok(broker.node().layout().cluster_id.clone())
     }
 
@@ -204,7 +205,7 @@ impl Client {
     /// # Errors
     /// The broker does not stop.
     pub fn stop(mut self) -> Result<(Node, Normalizer)> {
-        let broker = self.broker.take().context("the caller owns the broker")?;
+        let broker = self.broker.take().context("this client does not own the broker")?;
         Ok((broker.stop()?, self.normalizer))
     }
 
@@ -224,7 +225,8 @@ impl Client {
         self.send_sorted(label, version, request, |_| {})
     }
 
-    /// The same as [`Client::send`], but sorts the parts of the response whose order is not specified.
+    /// The same as [`Client::send`], but applies `sort` before recording the response. Callers use it to sort lists
+    /// whose order is unspecified, and to mask values that vary between runs.
     ///
     /// # Errors
     /// The same as for [`Client::send`].
@@ -274,7 +276,8 @@ impl Client {
         })
     }
 
-    /// Sends a request body that was encoded with Kafka's schema, and decodes the response with its schema.
+    /// Sends a request body that was encoded with Kafka's schema, and records the response. `lines` turns the decoded
+    /// response into text.
     ///
     /// # Errors
     /// The same as for [`Client::send`], or Kafka's schemas cannot be fetched.
@@ -363,7 +366,8 @@ impl Client {
         Ok(())
     }
 
-    /// Sends a request that has no response, then ApiVersions on the same connection to see whether it is still open.
+    /// Sends a request that has no response, then ApiVersions on the same connection to see whether the connection is
+    /// still open.
     ///
     /// # Errors
     /// The broker does not accept the connection.
@@ -382,7 +386,7 @@ impl Client {
     /// Sends a request on a new connection without waiting: its response may depend on requests on other connections.
     ///
     /// # Errors
-    /// The broker does not accept the connection, or the version does not have a field of the request.
+    /// The broker does not accept the connection, or the request sets a field that this version lacks.
     pub fn begin<R: Request>(&self, version: i16, request: &R) -> Result<Connection> {
         let mut connection = Connection::open(&self.address)?;
         connection.send(&mut frame(0, version, request)?)?;
@@ -433,7 +437,7 @@ impl Client {
         self.settle()
     }
 
-    /// Deletes topics without recording, and waits until the broker has applied that.
+    /// Deletes topics without recording, and waits until the broker has applied the deletions.
     ///
     /// # Errors
     /// The broker rejects a topic.
@@ -464,8 +468,8 @@ impl Client {
     }
 
     /// Waits until the broker has applied all earlier changes of the metadata: Apache Kafka's broker lags slightly
-    /// behind its controller. Two changes of a configuration are made and awaited, since the first may be visible
-    /// before the consequences of earlier ones.
+    /// behind its controller. Changes the configuration of [`BARRIER_TOPIC`] and waits for the new value. This is done
+    /// twice, since the first value may be visible before earlier changes have taken full effect.
     ///
     /// # Errors
     /// A change is not applied in time.
@@ -489,7 +493,7 @@ impl Client {
                     break;
                 }
                 if since.left_of(TIMEOUT).is_none() {
-                    bail!("a change is not applied in time");
+                    bail!("the broker did not apply a configuration change in time");
                 }
                 // The active controller may have changed before the change was committed.
                 if changed.left_of(RETRY_AFTER).is_none() {

@@ -216,7 +216,7 @@ fn log_dirs(client: &mut Client) -> Result<()> {
             })?;
         }
     }
-    // Version 5 has cordoned directories too (KIP-1066).
+    // DescribeLogDirs v5 also reports whether a directory is cordoned (KIP-1066).
     for (label, topics) in [("none", vec![]), ("one", vec![of("f", &[0])]), ("nobody", vec![of("nobody", &[0])])] {
         let request = DescribeLogDirsRequest::default().with_topics(Some(topics));
         client.send_newer(label, 5, 4, &request, |line| !line.contains("bytes: "))?;

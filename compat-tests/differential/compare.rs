@@ -1,4 +1,4 @@
-//! Compares the responses of two brokers to the same requests. Each difference must be in the list of differences.
+//! Compares the responses of two brokers to the same requests. Each difference must be in [`LISTED`].
 
 use std::collections::BTreeSet;
 
@@ -9,27 +9,27 @@ use super::client::Step;
 use super::differences::{Difference, LISTED};
 use crate::kit::Kind;
 
-/// Scripts that are run apart from the others: clusters of three nodes, and the controller listener.
+/// Label prefixes of the scripts that run separately: those for three-node clusters and for the controller listener.
 const OWN_SCRIPTS: [&str; 3] = ["three:", "trouble:", "controller:"];
 
 /// Maximum number of distinct differences that are printed.
 const PRINTED: usize = 400;
 
-/// Compares two runs of a script. Each line that only one side has must be listed, and each entry of the list must
-/// match something.
+/// Compares two runs of a script. Each line that only one side has must match an entry of [`LISTED`], and each entry
+/// for this script must match a line.
 ///
 /// # Errors
 /// There are unlisted differences or unused entries; the error lists them.
 #[expect(clippy::print_stdout, reason = "--show is for the person at the terminal")]
 pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> Result<String> {
-    ensure!(expected.len() == actual.len(), "{} steps against {}", expected.len(), actual.len());
+    ensure!(expected.len() == actual.len(), "expected {} steps, got {}", expected.len(), actual.len());
     let listed: Vec<(Regex, Regex)> =
         LISTED.iter().map(|it| Ok((Regex::new(it.step)?, Regex::new(it.line)?))).collect::<Result<_>>()?;
     let mut used = vec![false; listed.len()];
     let mut faults = Vec::new();
     let mut differ = 0;
     for (expected, actual) in expected.iter().zip(actual) {
-        ensure!(expected.label == actual.label, "`{}` against `{}`", expected.label, actual.label);
+        ensure!(expected.label == actual.label, "expected step `{}`, got `{}`", expected.label, actual.label);
         if show {
             println!("> {}\n{}", actual.label, actual.lines.join("\n"));
         }
@@ -87,10 +87,10 @@ pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> 
 pub fn coverage(steps: &[Step], advertised: &[(i16, i16, i16)]) -> Result<()> {
     let sent: BTreeSet<(i16, i16)> = steps.iter().filter_map(|step| step.api).collect();
     let all = advertised.iter().flat_map(|(key, low, high)| (*low..=*high).map(|version| (*key, version)));
-    // Produce is advertised from version 0 on, and served from 3 (KIP-896).
+    // Produce is advertised from v0 on, but served only from v3 on (KIP-896).
     let served = all.filter(|(key, version)| *key != 0 || *version >= 3);
     let missing: Vec<_> = served.filter(|it| !sent.contains(it)).collect();
-    ensure!(missing.is_empty(), "served and not sent (API key, version): {missing:?}");
+    ensure!(missing.is_empty(), "the script never sends these supported versions (API key, version): {missing:?}");
     Ok(())
 }
 

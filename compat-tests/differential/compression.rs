@@ -1,4 +1,4 @@
-//! Compressed records as other encoders write them, and malformed ones. Ottla must accept exactly what Java can read.
+//! Compressed records as various encoders write them, and malformed ones. Ottla must accept exactly what Java can read.
 
 use std::io::Write;
 
@@ -15,7 +15,7 @@ const TOPIC: &str = "streams";
 const TIME: i64 = 1_700_000_000_000;
 
 pub fn run(client: &mut Client) -> Result<()> {
-    // One partition for each stream, so that a rejected one does not change the offsets of the others.
+    // One partition for each compressed payload, so that a rejected payload does not shift the offsets of the others.
     client.create(&[topic(TOPIC, 40)])?;
     let batch = draft(&[TIME, TIME, TIME]).bytes()?;
     let records = batch.get(HEADER..).unwrap_or_default();

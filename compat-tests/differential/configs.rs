@@ -193,7 +193,7 @@ const CHANGES: &[(i8, &str, &str, i8, Option<&str>)] = &[
     (4, "7", "leader.replication.throttled.rate", 0, Some("1000")),
     (4, "7", "leader.replication.throttled.rate", 0, Some("-1")),
     (4, "7", "metric.reporters", 2, Some("x.Y")),
-    // Only Ottla accepts the unknown class. Deleting it makes the configurations of both brokers equal again.
+    // Only Ottla accepts the unknown class. Deleting the key makes the configurations of both brokers equal again.
     (4, "7", "metric.reporters", 1, None),
     (4, "7", "num.network.threads", 0, Some("4")),
     (4, "7", "num.network.threads", 0, Some("x")),

@@ -34,7 +34,7 @@ pub fn run(client: &mut Client) -> Result<()> {
 /// Runs the parts that write the same records to `__consumer_offsets` every time.
 pub fn run_reproducible(client: &mut Client) -> Result<()> {
     client.create(&[topic(TOPIC, 4), topic(OTHER, 2)])?;
-    // Both ids get their placeholders in the same order on both sides.
+    // Look up the topic ids now, so that they get the same placeholders for both brokers.
     client.id(TOPIC)?;
     client.id(OTHER)?;
     rejected(client)?;
@@ -161,7 +161,7 @@ fn rejected(client: &mut Client) -> Result<()> {
             send_version(client, label, version, request)?;
         }
     }
-    // Since version 1 the client must generate the member id.
+    // From v1 on, the client must generate the member id.
     send(client, "joins without a member id", &good.with_member_id(s("")))?;
     describe(client, "no group", "refused")?;
     describe(client, "of an empty name", "")?;
@@ -434,7 +434,7 @@ fn offsets(client: &mut Client) -> Result<()> {
     }
     client.send("without an epoch", 9, &OffsetFetch(fetch(group, Some("a"), -1)))?;
     client.send("without a member", 9, &OffsetFetch(fetch(group, None, 2)))?;
-    // The member has not seen the new epoch yet. It may still commit with its previous epoch.
+    // Revoking the partitions bumps the member's epoch. The member then commits and fetches with its previous epoch.
     send(client, "revokes partitions", &owns(heartbeat(group, "a", 2), &[(id, &[0, 1])]))?;
     client.send("at the previous epoch", 9, &OffsetCommit(commit(group, "a", 2, 20)))?;
     client.send("at the previous epoch", 9, &OffsetFetch(fetch(group, Some("a"), 2)))?;
@@ -538,12 +538,13 @@ fn list_groups(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the group epoch is at least `epoch`. It changes without heartbeats too.
+/// Waits until the group epoch is at least `epoch`. Sends no heartbeats: the coordinator must bump the epoch on its
+/// own.
 fn until_epoch(client: &mut Client, group: &str, epoch: i32) -> Result<()> {
     let since = Stopwatch::start();
     while client.call(1, &describes(&[group]))?.groups.iter().all(|it| it.group_epoch < epoch) {
         if since.left_of(std::time::Duration::from_secs(30)).is_none() {
-            bail!("{group} does not reach epoch {epoch}");
+            bail!("{group} did not reach epoch {epoch} in time");
         }
         crate::pause::short();
     }

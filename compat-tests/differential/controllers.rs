@@ -1,4 +1,4 @@
-//! The controller listener: requests of brokers with invalid epochs, ids and offsets.
+//! The controller listener: the requests that brokers send to it, with invalid epochs, ids and offsets.
 
 use anyhow::Result;
 use bytes::Bytes;

@@ -1,9 +1,9 @@
 //! Differences between the responses of Ottla and Apache Kafka, each with its reason. The list may only shrink.
 
-/// A line that may be in the responses of one broker only.
+/// A line that is allowed to appear in the response of one broker but not of the other.
 pub struct Difference {
-    /// Regular expression for the label of the step. Labels on clusters begin with `three:`, those on the controller
-    /// listener with `controller:`.
+    /// Regular expression for the label of the step. Labels of steps on a cluster begin with `three:` or `trouble:`,
+    /// those on the controller listener with `controller:`.
     pub step: &'static str,
     /// Regular expression for the line.
     pub line: &'static str,
@@ -20,7 +20,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^lifecycle: (Produce v9 the producer of the old topic (continues|starts at sequence 0)|Fetch v12 recreated and written, .*|DescribeProducers v0 life .*)$",
         line: r"error_code|base_offset|sequence",
-        reason: "A partition without records accepts a producer only from sequence 0 on, as Apache Kafka will (KAFKA-15591); until then Kafka accepts any sequence.",
+        reason: "A partition without records requires a producer to start at sequence 0, as Apache Kafka will (KAFKA-15591); until then Kafka accepts any sequence.",
     },
     Difference {
         step: r"^headers: Metadata 1 with a list of length -2$",
@@ -45,7 +45,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"Produce v9 ",
         line: r"(batch_index_error_message|partition_responses\[0\]\.error_message): .",
-        reason: "Error messages for rejected records have another wording.",
+        reason: "Error messages for rejected records are worded differently.",
     },
     Difference {
         step: r"Fetch v[0-9]+ (partition )?max ",
@@ -55,17 +55,17 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"Fetch v[0-9]+ (partition )?max -1$",
         line: r"",
-        reason: "A negative limit is 0; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "A negative limit is treated as 0; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"Fetch v[0-9]+ isolation (2|-1)$",
         line: r"",
-        reason: "An unknown isolation level is read_uncommitted; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "An unknown isolation level means read_uncommitted; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"ListOffsets v[0-9]+ .* isolation (2|-1) ",
         line: r"",
-        reason: "An unknown isolation level is read_uncommitted; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "An unknown isolation level means read_uncommitted; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"after deletions many segments, time",
@@ -80,7 +80,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"DescribeConfigs v[34] .* documentation true$",
         line: r"documentation",
-        reason: "The documentation has another wording.",
+        reason: "The documentation is worded differently.",
     },
     Difference {
         step: r"Configs v[0-9]+ ( |changed |after all |validate only )?8 |AlterConfigs v. (validate only )?logger$",
@@ -110,7 +110,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^groups: OffsetFetch v1 in-stable None$",
         line: r"",
-        reason: "A null list requests all topics, as from version 2 on; Apache Kafka closes the connection in version 1.",
+        reason: "A null list requests all topics, as in v2 and later; Apache Kafka closes the connection in v1.",
     },
     Difference {
         step: r"^three: UpdateFeatures v[12] the quorum kind ",
@@ -120,7 +120,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^controller: FetchSnapshot v[01] (one that|another|an epoch)",
         line: r"",
-        reason: "A missing snapshot is an error of its partition; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "A missing snapshot is a partition-level error; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"^controller: DescribeCluster v0 endpoints 1$",

@@ -17,11 +17,11 @@ pub const APIS: &[i16] = &[
     57, 60, 61, 64, 68, 69, 74, 75,
 ];
 
-/// Not sent: ApiVersions, whose list another check compares, and Metadata and DescribeLogDirs of all topics, which
-/// other parts send and sort.
+/// Not sent: ApiVersions, because another check compares the list of APIs; and Metadata and DescribeLogDirs for all
+/// topics, because other parts of the script cover them.
 const COVERED_ELSEWHERE: &[(i16, &str)] = &[(18, ""), (3, "Topics null"), (35, "Topics null")];
 
-/// The names in requests.
+/// The resource names to put in generated requests.
 #[derive(Clone, Copy, Default)]
 pub struct Names<'a> {
     /// Topic name and topic id.
@@ -156,7 +156,7 @@ fn text(field: &Field, fill: Fill<'_>) -> Value {
 }
 
 impl<'a> Names<'a> {
-    /// Returns the name for a field, if it has an entity type with a name.
+    /// Returns the name for a field, chosen by the field's `entityType` in the schema.
     fn of(&self, field: &Field) -> Option<&'a str> {
         match field.entity.as_str() {
             "topicName" => Some(self.topic.0),
@@ -175,7 +175,7 @@ fn one(kind: &FieldType, field: &Field, fill: Fill<'_>, path: &str) -> Value {
     }
 }
 
-/// Sorts lists of structures by their contents, except ids: Apache Kafka builds many of them from hash maps.
+/// Sorts lists of structures by their contents, ignoring UUIDs. Apache Kafka builds many of these lists from hash maps.
 pub fn sorted(value: Value) -> Value {
     match value {
         Value::Array(values) => {

@@ -51,7 +51,8 @@ fn coordinator(client: &mut Client, version: i16) -> Result<()> {
     Ok(())
 }
 
-/// A member joins, works and leaves. Requests with a wrong member id or generation are rejected.
+/// A member joins, syncs, heartbeats, commits offsets and leaves. Requests with a wrong member id or generation are
+/// rejected.
 fn one_member(client: &mut Client, version: i16) -> Result<()> {
     let group = &format!("alone-{version}");
     let plain = join(group, "", &["range", "roundrobin"]);

@@ -16,7 +16,8 @@ const BYTES: &[u8; MARK.len()] = b"a\xff\xc3(\xe2\x82b\xf0\x9f\xa6c\xed\xa0\x80\
 pub fn run(client: &mut Client) -> Result<()> {
     // Waits for the coordinators of all partitions of the offsets topic, since the group ids below hash to any of them.
     groups::requests::wait_for_coordinators(client, &["a", "b", "c", "d"])?;
-    // Skip InitProducerId: its only string is the transactional id, which would make it transactional.
+    // Skip InitProducerId: its only string is the transactional id, and setting that would make the producer
+    // transactional.
     for key in generated::APIS.iter().filter(|key| **key != 22) {
         let schema = Schemas::kafka()?.of(*key, "request")?;
         let version = schema.versions.max;

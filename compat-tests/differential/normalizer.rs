@@ -1,4 +1,4 @@
-//! Writes responses as lines, and replaces values that differ between two brokers by placeholders.
+//! Formats responses as lines, with placeholders for the values that always differ between two brokers.
 
 use std::fmt::Debug;
 use std::sync::OnceLock;
@@ -34,7 +34,7 @@ impl Normalizer {
         Ok(Self { local: all.collect::<Result<Vec<_>>>()?.concat(), ids: Vec::new(), port: [0xff; 4] })
     }
 
-    /// Replaces another port by a placeholder.
+    /// Registers a placeholder for an additional port.
     ///
     /// # Errors
     /// Never: a number is a valid pattern.
@@ -43,7 +43,7 @@ impl Normalizer {
         Ok(())
     }
 
-    /// Returns one line for each leaf: `topics[0].partitions[1].error_code: 3`.
+    /// Returns one line for each scalar field, such as `topics[0].partitions[1].error_code: 3`.
     pub fn lines(&mut self, response: &impl Debug) -> Vec<String> {
         flat(&format!("{response:#?}")).iter().map(|line| self.normalize(line)).collect()
     }
@@ -96,7 +96,7 @@ fn local(node: &Node, suffix: &str) -> Result<Vec<(Regex, String)>> {
     if let Some(folder) = node.properties().parent() {
         local.push((Regex::new(&regex::escape(&folder.display().to_string()))?, "FOLDER".to_owned()));
     }
-    // Whole numbers only: ids can have the same digits.
+    // Match at word boundaries only: the digits of a port can also occur inside an id.
     local.push((Regex::new(&format!(r"\b{}\b", node.port()))?, format!("PORT{suffix}")));
     local.push((Regex::new(&format!(r"\b{}\b", node.controller_port()))?, format!("CONTROLLER_PORT{suffix}")));
     Ok(local)
@@ -104,7 +104,7 @@ fn local(node: &Node, suffix: &str) -> Result<Vec<(Regex, String)>> {
 
 fn patterns() -> &'static [Regex; 5] {
     static PATTERNS: OnceLock<[Regex; 5]> = OnceLock::new();
-    #[expect(clippy::unwrap_used, reason = "they are constants")]
+    #[expect(clippy::unwrap_used, reason = "the patterns are valid constants")]
     PATTERNS.get_or_init(|| {
         [
             "[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}",

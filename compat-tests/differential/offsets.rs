@@ -107,7 +107,7 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
             client.send_sorted(&format!("{when} epoch {epoch}"), v, &request, by_index)?;
         }
     }
-    // Version 11 has the layout of 10 and one more special timestamp (KIP-1023).
+    // ListOffsets v11 has the layout of v10 and one more special timestamp (KIP-1023).
     for time in [-1, -2, -6, -7, 150] {
         client.send_newer(&format!("{when} time {time}"), 11, 10, &list_offsets("o", &[(0, time)]), |_| true)?;
     }

@@ -93,7 +93,7 @@ pub fn features(client: &mut Client) -> Result<()> {
         ] {
             for kind in if v == 0 { &[1][..] } else { &[1, 2, 3, 0, 9] } {
                 for downgrade in if v == 0 { &[false, true][..] } else { &[false] } {
-                    // Version 0 has no `ValidateOnly`, so skip downgrades, which would take effect.
+                    // UpdateFeatures v0 has no `ValidateOnly`, so skip downgrades, which would take effect.
                     if v == 0 && *downgrade && label != "unknown" {
                         continue;
                     }
@@ -113,7 +113,7 @@ pub fn features(client: &mut Client) -> Result<()> {
                     }
                     client.send_sorted(&format!("{label} kind {kind} {downgrade}"), v, &request, |response| {
                         response.results.sort_by(|a, b| a.feature.cmp(&b.feature));
-                        // Any controller can be the active one.
+                        // Mask the node id in the error message: any controller can be the active one.
                         let named = response
                             .error_message
                             .as_ref()

@@ -1,5 +1,5 @@
-//! Random sequences of requests from a seed. A sequence whose responses differ is shortened for as long as they still
-//! differ.
+//! Random sequences of requests from a seed. If the two brokers respond differently to a sequence, it is shrunk to a
+//! shorter one that still shows a difference.
 
 use anyhow::{Result, anyhow, bail};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -16,7 +16,7 @@ use crate::rng::Rng;
 
 const SEQUENCES: usize = 12;
 const LENGTH: usize = 40;
-/// Number of attempts to shorten a sequence.
+/// Maximum number of attempts to shorten a sequence.
 const MAX_TRIES: usize = 400;
 
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ enum Action {
     DescribeProducers,
 }
 
-/// Topic configurations that are set. None depends on time.
+/// Topic configurations that a sequence may set or delete. Their effects do not depend on time.
 const CONFIGS: &[(&str, Option<&str>)] = &[
     ("max.message.bytes", Some("150")),
     ("max.message.bytes", None),
@@ -50,7 +50,7 @@ const CONFIGS: &[(&str, Option<&str>)] = &[
 /// Runs all sequences on a pair of brokers.
 ///
 /// # Errors
-/// The responses to a sequence differ; the error has the shortened sequence.
+/// The responses to a sequence differ; the error lists the shortened sequence.
 pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
     let seed = match std::env::var("OTTLA_SEED") {
         Ok(text) => text.parse()?,
@@ -88,12 +88,13 @@ fn shrink(
     differ: &mut impl FnMut(&[Action]) -> Result<Option<String>>,
 ) -> Result<Option<(Vec<Action>, String)>> {
     let len = actions.len();
-    // Removes halves, then quarters, down to single actions, from the end: the difference is in the last one.
+    // Removes halves, then quarters, down to single actions. Starts at the end, since the actions after the first
+    // difference are not needed.
     let cuts = std::iter::successors(Some(len / 2), |size| Some(size / 2)).take_while(|size| *size > 0);
     let cuts = cuts.flat_map(|size| (0..=len - size).rev().step_by(size).map(move |at| (at, size)));
     let shorter = cuts.map(|(at, size)| [&actions[..at], &actions[at + size..]].concat());
     let simpler = SIMPLIFICATIONS.iter().flat_map(|change| {
-        // Try simplifying all actions at once first: the difference may depend on two equal ones.
+        // Try simplifying all actions at once first: the difference may depend on two actions being equal.
         let all = actions.iter().map(|action| change(action).unwrap_or_else(|| action.clone())).collect();
         let one = |at: usize| {
             let mut changed = actions.to_vec();
@@ -115,7 +116,7 @@ fn shrink(
     Ok(None)
 }
 
-/// Simplifications of an action. `None` if it does not apply.
+/// Simplifications of an action. Each returns `None` if it does not apply.
 const SIMPLIFICATIONS: &[fn(&Action) -> Option<Action>] = &[
     // Without a producer id.
     |action| match action {

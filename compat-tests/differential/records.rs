@@ -31,14 +31,14 @@ pub struct OffsetsRecord {
 /// The records of each partition, in order.
 pub type Partitions = BTreeMap<String, Vec<OffsetsRecord>>;
 
-/// Runs the groups, stops the broker, and decodes the records that it has written.
+/// Runs the consumer group scenarios, stops the broker, and decodes the records that it has written.
 ///
 /// # Errors
-/// The tool cannot decode the records.
+/// `DumpLogSegments` cannot decode the records.
 pub fn run(broker: Broker, tools: &Tools) -> Result<Partitions> {
     let mut client = Client::new(broker)?;
     client.start_part("groups");
-    // A group id for each partition.
+    // One group id for each partition of `__consumer_offsets`.
     groups::wait_for_coordinators(&mut client, &["", "a", "b", "c"])?;
     consumer_groups::run_reproducible(&mut client)?;
     let (node, mut normalizer) = client.stop()?;
@@ -46,7 +46,7 @@ pub fn run(broker: Broker, tools: &Tools) -> Result<Partitions> {
     for dir in node.log_dirs() {
         for folder in std::fs::read_dir(&dir)? {
             let folder = folder?.path();
-            let name = folder.file_name().context("a name")?.to_string_lossy().into_owned();
+            let name = folder.file_name().context("the path has no file name")?.to_string_lossy().into_owned();
             if name.starts_with("__consumer_offsets-") {
                 partitions.insert(name, Vec::new());
             }
@@ -64,9 +64,9 @@ pub fn run(broker: Broker, tools: &Tools) -> Result<Partitions> {
 }
 
 fn parse_record(line: &str, normalizer: &mut Normalizer) -> Result<OffsetsRecord> {
-    let (key, payload) = line.split_once(" payload: ").context("no payload")?;
+    let (key, payload) = line.split_once(" payload: ").context("the line has no payload")?;
     let key: Value = serde_json::from_str(key)?;
-    let kind = format!("type {}", key["type"].as_str().context("no type")?);
+    let kind = format!("type {}", key["type"].as_str().context("the key has no type")?);
     let payload = match payload.trim() {
         "<DELETE>" | "null" => Value::Null,
         payload => serde_json::from_str(payload)?,
@@ -76,11 +76,11 @@ fn parse_record(line: &str, normalizer: &mut Normalizer) -> Result<OffsetsRecord
         strip_volatile(&mut value);
         lines.push(format!("{name} {}", normalizer.normalize(&value.to_string().replace("\\\"", "'"))));
     }
-    // Ids in records are base64, which occurs in no other text.
+    // The tool prints ids in base64, which the normalizer does not replace here.
     Ok(OffsetsRecord { kind, line: ids(&lines.join(", ")) })
 }
 
-/// Replaces values that depend on the time, and sorts lists of structures.
+/// Replaces values that vary between runs, and sorts lists of structures.
 fn strip_volatile(value: &mut Value) {
     match value {
         Value::Object(fields) => {
@@ -92,7 +92,7 @@ fn strip_volatile(value: &mut Value) {
                     strip_volatile(value);
                 }
             }
-            // The metadata version for which a regular expression was resolved.
+            // Mask the version of the metadata image against which a regular expression was resolved.
             if fields.contains_key("topics") && fields.contains_key("version") {
                 fields.insert("version".to_owned(), Value::from("SOME"));
             }
@@ -132,7 +132,7 @@ fn ids(line: &str) -> String {
 /// The records of a partition or their order differ. The order of adjacent records of the same type is
 /// ignored: Apache Kafka writes the member records of one operation in hash map order.
 pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
-    ensure!(expected.keys().eq(actual.keys()), "partitions {:?} against {:?}", expected.keys(), actual.keys());
+    ensure!(expected.keys().eq(actual.keys()), "expected partitions {:?}, got {:?}", expected.keys(), actual.keys());
     let (mut faults, mut all) = (Vec::new(), 0);
     for ((name, expected), actual) in expected.iter().zip(actual.values()) {
         let (expected, actual) = (ordered(expected), ordered(actual));
@@ -158,8 +158,8 @@ pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
 
 fn ordered(records: &[OffsetsRecord]) -> Vec<String> {
     let mut lines = Vec::new();
-    // All tombstones count as one type: if several members leave at once, all records of one are deleted before those
-    // of the next.
+    // All tombstones count as one type: if several members leave at once, all records of one member are deleted before
+    // those of the next.
     let kind =
         |it: &OffsetsRecord| if it.line.ends_with("value null") { "deleted".to_owned() } else { it.kind.clone() };
     for run in records.chunk_by(|one, next| kind(one) == kind(next)) {

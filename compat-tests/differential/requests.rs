@@ -61,7 +61,7 @@ pub fn set(kind: i8, resource: &str, configs: &[(&str, i8, Option<&str>)]) -> In
     IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
 }
 
-/// Returns a Produce request to one partition, by topic name (up to version 12).
+/// Returns a Produce request to one partition, by topic name (up to v12).
 pub fn produce(topic: &str, partition: i32, records: Vec<u8>) -> ProduceRequest {
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(Bytes::from(records)));
     let topic = TopicProduceData::default().with_name(name(topic)).with_partition_data(vec![data]);
@@ -72,7 +72,7 @@ pub fn fetch_partition(partition: i32, offset: i64) -> FetchPartition {
     FetchPartition::default().with_partition(partition).with_fetch_offset(offset).with_partition_max_bytes(1 << 20)
 }
 
-/// Returns a Fetch request without a fetch session, by topic name (up to version 12).
+/// Returns a Fetch request without a fetch session, by topic name (up to v12).
 pub fn fetch(topic: &str, partitions: Vec<FetchPartition>) -> FetchRequest {
     let topic = FetchTopic::default().with_topic(name(topic)).with_partitions(partitions);
     FetchRequest::default()

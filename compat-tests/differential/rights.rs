@@ -112,8 +112,8 @@ const SETS: &[(&str, &[Row])] = &[
     ),
 ];
 
-/// Starts the node, with one listener for clients that log in. Returns the responses, and the APIs that are served but not
-/// tried.
+/// Starts a node with an additional SASL listener and runs the script. Returns the responses, and the keys of the APIs
+/// that the node serves but the script does not test.
 ///
 /// # Errors
 /// The node does not start.
@@ -211,7 +211,8 @@ fn tokens(client: &mut Client, users: u16) -> Result<()> {
     Ok(())
 }
 
-/// Returns the request of a producer without a transactional id. The codec's default is an empty id, not null.
+/// Returns the InitProducerId request of a producer without a transactional id. The codec's default is an empty id, not
+/// null.
 fn idempotent_producer() -> InitProducerIdRequest {
     InitProducerIdRequest::default().with_transactional_id(None)
 }
@@ -230,8 +231,8 @@ fn create_coordinators(client: &mut Client) -> Result<()> {
         let group = client.call(5, &group)?.groups.first().map(|it| it.error_code);
         let transaction = client.call(0, &transaction)?.transaction_states.first().map(|it| it.error_code);
         let producer = client.call(5, &idempotent_producer())?.error_code;
-        // Once loaded, DescribeGroups v5 returns no error for an unknown group, and DescribeTransactions returns
-        // TRANSACTIONAL_ID_NOT_FOUND.
+        // Once the coordinators have loaded, DescribeGroups v5 returns no error for an unknown group, and
+        // DescribeTransactions returns TRANSACTIONAL_ID_NOT_FOUND.
         if (group, transaction, producer) == (Some(0), Some(105), 0) {
             return Ok(());
         }

@@ -1,5 +1,5 @@
-//! Starts with a `server.properties` in Latin-1 and with config providers. Compares the configuration and the addresses
-//! of the listeners.
+//! Starts brokers from a `server.properties` that is in Latin-1 and uses config providers. Compares the resulting
+//! configuration and the addresses of the listeners.
 
 use std::path::Path;
 
@@ -35,10 +35,10 @@ pub fn run(kind: Kind, dir: &Path) -> Result<Vec<String>> {
         let address = if *host == "[::1]" { host } else { "127.0.0.1" };
         while !reached(address)? {
             let ended = process.wait(std::time::Duration::from_millis(20));
-            ensure!(ended.is_none(), "with the host {host:?} it ended: {}", process.log_tail());
+            ensure!(ended.is_none(), "with the host {host:?} the broker exited: {}", process.log_tail());
             ensure!(
                 process.started().elapsed().as_secs() < 60,
-                "with the host {host:?} it is not reached at {address}"
+                "with the host {host:?} the broker is unreachable at {address}"
             );
         }
         for address in ADDRESSES {
@@ -52,7 +52,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<Vec<String>> {
             crate::pause::short();
             brokers = connection.call(9, &request)?.brokers;
         }
-        let broker = brokers.first().context("no brokers")?;
+        let broker = brokers.first().context("the Metadata response lists no brokers")?;
         lines.push(format!("broker.rack is {:?}, the host {:?}", broker.rack, broker.host));
         let has_colours = std::fs::read(node.log(kind))?.contains(&b'\x1b');
         lines.push(format!("the log file has colour codes: {has_colours}"));

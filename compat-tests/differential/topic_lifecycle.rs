@@ -1,5 +1,5 @@
 //! The life of a topic: records are written, deleted and read through fetch sessions, configurations change, partitions
-//! are added, and the topic is deleted and created again under its name.
+//! are added, and the topic is deleted and created again under the same name.
 
 use anyhow::Result;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -20,7 +20,7 @@ const TOPIC: &str = "life";
 
 /// A fetch session with topic names and one with topic ids.
 struct Sessions {
-    /// Version, session id, epoch of the next request, the topic's id before it is recreated.
+    /// For each session: the Fetch version, the session id, the epoch of the next request, and the original topic id.
     each: [(i16, i32, i32, Uuid); 2],
 }
 

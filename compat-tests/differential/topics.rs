@@ -147,7 +147,7 @@ fn metadata(client: &mut Client) -> Result<()> {
         client.send("by id zero", v, &by_id(Uuid::nil()))?;
         let both = MetadataRequestTopic::default().with_topic_id(known).with_name(Some(name("other")));
         client.send("by id with another name", v, &MetadataRequest::default().with_topics(Some(vec![both])))?;
-        // The first response differs while the topic is created. The second is sent after that.
+        // The first request triggers the creation of the topic. The second is sent once the topic exists.
         client.send("auto-created", v, &metadata_request(&[&format!("made-{v}")]))?;
         client.settle()?;
         client.send("auto-created, once more", v, &metadata_request(&[&format!("made-{v}")]))?;

@@ -1,5 +1,5 @@
-//! Transactions: producers are initialized and fenced, partitions and offsets are added, transactions end more than once,
-//! and late requests are rejected.
+//! Transactions: producers are initialized and fenced, partitions and offsets are added, EndTxn is repeated, and
+//! late requests are rejected.
 
 use anyhow::{Context, Result, bail};
 use kafka_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
@@ -67,7 +67,7 @@ fn settle(client: &mut Client, transactional_id: &str) -> Result<()> {
     loop {
         client.call(2, &FindCoordinatorRequest::default().with_key(s(transactional_id)).with_key_type(1))?;
         let response = client.call(0, &request)?;
-        let state = response.transaction_states.first().context("no state")?;
+        let state = response.transaction_states.first().context("the response has no transaction state")?;
         if !WAITS.contains(&state.error_code) && !state.transaction_state.starts_with("Prepare") {
             return Ok(());
         }
@@ -78,7 +78,7 @@ fn settle(client: &mut Client, transactional_id: &str) -> Result<()> {
     }
 }
 
-/// Initializes a producer without recording.
+/// Initializes a producer without recording the requests as steps to compare.
 fn start(client: &mut Client, transactional_id: &str) -> Result<Producer> {
     settle(client, transactional_id)?;
     let since = Stopwatch::start();
@@ -195,8 +195,8 @@ fn observe(client: &mut Client, when: &str, producer: &Producer) -> Result<()> {
     Ok(())
 }
 
-/// Runs a transaction with each API in this version, or in its newest if that is lower. Version 5 uses transaction
-/// version 2.
+/// Runs a transaction with each API in this version, or in its newest if that is lower. With v5, the producer
+/// follows the protocol of `transaction.version` 2 (KIP-890).
 fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     let transactional_id = format!("version {version}");
     settle(client, &transactional_id)?;
@@ -258,7 +258,7 @@ fn fenced(client: &mut Client) -> Result<()> {
         let first = start(client, &format!("fenced {version}"))?;
         client.call(3, &first.add(3, &[1], false))?;
         client.call(11, &first.produce(1, 0)?)?;
-        // The first response is CONCURRENT_TRANSACTIONS, until the transaction is aborted.
+        // InitProducerId returns CONCURRENT_TRANSACTIONS until the open transaction is aborted.
         client.send("while a transaction is open", version, &init(&first.id))?;
         let second = start(client, &first.id)?;
         client.send("the new producer", 0, &second.describe())?;
@@ -279,7 +279,7 @@ fn fenced(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Markers as an administrator writes them to abort a hanging transaction.
+/// Sends WriteTxnMarkers, as an administrator does to abort a hanging transaction.
 fn markers(client: &mut Client) -> Result<()> {
     for version in [1, 2] {
         let producer = start(client, &format!("markers {version}"))?;

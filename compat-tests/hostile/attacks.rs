@@ -195,7 +195,7 @@ impl Attacker {
     }
 }
 
-/// Opens idle connections, and keeps them open until the end.
+/// Opens idle connections, and keeps them open until `stop` is set.
 pub fn idle(address: &str, count: u64, stop: &AtomicBool) {
     let mut held = Vec::new();
     while !stop.load(Ordering::Relaxed) {

@@ -27,7 +27,7 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
             update_crc(&mut batch);
             batch
         }
-        // Random bytes.
+        // A few bytes overwritten with random values.
         3 => {
             let mut batch = honest()?;
             for _ in 0..=rng.below(4) {
@@ -73,7 +73,7 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
     })
 }
 
-/// Returns valid batches: one for each codec, and one of an idempotent producer.
+/// Returns valid batches: one for each codec, one from an idempotent producer, and a sequence of two batches.
 ///
 /// # Errors
 /// A codec fails.

@@ -6,7 +6,7 @@ use anyhow::Result;
 
 /// Decompressed size. It exceeds the limit for requests (100 MiB), and is still generated quickly.
 const DECOMPRESSED: usize = 160 << 20;
-/// Highest size of a payload, so that its batch fits `max.message.bytes`.
+/// Maximum size of a payload, so that its batch fits `max.message.bytes`.
 const MAX_PAYLOAD: usize = 1_000_000;
 const BLOCK: usize = 1 << 20;
 
@@ -57,7 +57,8 @@ fn zstd() -> Result<Vec<u8>> {
     Ok(out.finish()?)
 }
 
-/// Compresses as one block, and in the xerial frames that Java writes. Snappy reduces data to a twentieth at best.
+/// Returns two payloads of compressed zeros: a raw block, and the xerial frames that Java writes. Both stay below
+/// [`DECOMPRESSED`] when decompressed, because Snappy's ratio is about 20:1 at best.
 fn snappy() -> Result<[Vec<u8>; 2]> {
     let block = snap::raw::Encoder::new().compress_vec(&vec![0; MAX_PAYLOAD * 15])?;
     let small = snap::raw::Encoder::new().compress_vec(&vec![0; BLOCK])?;
@@ -69,13 +70,13 @@ fn snappy() -> Result<[Vec<u8>; 2]> {
     Ok([block, xerial])
 }
 
-/// Returns headers that announce data which do not follow.
+/// Returns payloads whose headers announce more data than they contain.
 fn false_headers() -> Vec<Bomb> {
     let mut snappy_block = vec![0xff, 0xff, 0xff, 0xff, 0x0f];
     snappy_block.extend([0; 100]);
     let mut xerial = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".to_vec();
     xerial.extend([0x7f, 0xff, 0xff, 0xff, 0, 0]);
-    // A window of more than 2 GiB, then a single segment of 2^63 bytes.
+    // Two zstd frames: one with a window of more than 2 GiB, and one with a single segment of 2^63 bytes.
     let window = [&[0x28, 0xb5, 0x2f, 0xfd, 0x00, 0xff][..], &[0x02, 0, 0], &[7; 64]].concat();
     let sized = [&[0x28, 0xb5, 0x2f, 0xfd, 0xe0][..], &[0xff; 7], &[0x7f], &[7; 64]].concat();
     // An LZ4 frame with a content size of 2^63 and blocks of 4 MiB.

@@ -33,7 +33,7 @@ use kinds::{Burst, Kind};
 use members::Subscriptions;
 use nodes::{LeaderState, Nodes};
 
-/// A broker with more resident memory is killed, before the machine runs out of memory.
+/// A broker whose resident memory exceeds this is killed, so that the machine does not run out of memory.
 const KILL_ABOVE_KIB: u64 = 3 << 20;
 /// Time limit for a broker to finish requests whose clients have left.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -88,7 +88,7 @@ pub fn costly(options: &Options) -> Result<bool> {
         0 => vec![1, 3],
         1 => vec![1],
         3 => vec![3],
-        other => bail!("--nodes {other}: 1 or 3"),
+        other => bail!("--nodes must be 1 or 3, not {other}"),
     };
     let report = Report::default();
     let scratch = Scratch::new("costly")?;
@@ -107,7 +107,7 @@ pub fn costly(options: &Options) -> Result<bool> {
 fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, report: &Report) -> Result<()> {
     let nodes = Nodes::start(limits.contender, dir, count)?;
     groups::prepare(&nodes)?;
-    let (id, first) = nodes.running().next().context("no node runs")?;
+    let (id, first) = nodes.running().next().context("no node is running")?;
     let advertised = api_versions(first.address().parse()?)?;
     let prefix = options.value("kind").unwrap_or_default();
     let wanted = |name: &str| name.starts_with(prefix);
@@ -133,7 +133,7 @@ fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, repor
     }
     ensure!(!checks.is_empty() || wanted(CREATION), "there is no kind whose name starts with `{prefix}`");
     checks.push(Check::new(format!("{of}: afterwards everything is there and works"), || lock().afterwards()));
-    // The last check, because its topics would slow down the others if they were created.
+    // This check comes late: if its topics were created, they would slow down the other checks.
     if wanted(CREATION) {
         checks.push(Check::new(format!("{of}: {CREATION}"), || lock().create_topics(&creation)));
     }
@@ -158,7 +158,7 @@ struct Measured {
 }
 
 impl CostlyTest {
-    /// Runs one kind. If it fails, the brokers restart before the next one.
+    /// Sends the requests of one kind. If the check fails, the brokers are killed, and the next check restarts them.
     fn run_kind(&mut self, kind: &Kind) -> Result<String> {
         let result = self.send(kind);
         if result.is_err() {
@@ -177,7 +177,7 @@ impl CostlyTest {
         self.check_limits(&measured, &format!("{done} of {all} bursts completed with {bytes} KiB, {rejected} rejected"))
     }
 
-    /// Restarts brokers that the last kind has stopped, and waits until all replicas are in sync.
+    /// Restarts brokers that died during the previous check, and waits until all replicas are in sync.
     fn restart_stopped(&mut self) -> Result<()> {
         if self.nodes.restart_stopped()? {
             self.nodes.wait_in_sync(TOPIC)?;
@@ -248,8 +248,8 @@ impl CostlyTest {
             (harm_thread.join().unwrap_or_else(|_| bail!("a client panicked")), most_kib, is_idle)
         });
         let mib = most_kib >> 10;
-        ensure!(is_idle, "the brokers are busy {} s after all clients have left; {mib} MiB", IDLE_TIMEOUT.as_secs());
-        ensure!(most_kib <= KILL_ABOVE_KIB, "a broker had {mib} MiB and was killed");
+        ensure!(is_idle, "the brokers are still busy {} s after all clients left; {mib} MiB", IDLE_TIMEOUT.as_secs());
+        ensure!(most_kib <= KILL_ABOVE_KIB, "a broker used {mib} MiB and was killed");
         for (id, it) in self.nodes.running() {
             let ended = it.process.wait(Duration::ZERO);
             let result = it.site.log();
@@ -286,7 +286,7 @@ impl CostlyTest {
         most
     }
 
-    /// Waits until no broker works for clients that have left. Returns false if the time limit is exceeded.
+    /// Waits until the brokers have finished the requests of disconnected clients. Returns false on timeout.
     fn wait_idle(&self) -> bool {
         let cpu = || self.nodes.running().map(|(_, it)| it.process.cpu().unwrap_or_default()).collect::<Vec<_>>();
         let since = Stopwatch::start();

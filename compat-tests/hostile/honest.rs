@@ -55,7 +55,7 @@ impl HonestClient {
     /// # Errors
     /// The client has failed.
     pub fn longest(&self) -> Result<Duration> {
-        ensure!(self.fault.is_none(), "an honest client, {}", self.fault.as_deref().unwrap_or_default());
+        ensure!(self.fault.is_none(), "an honest client failed {}", self.fault.as_deref().unwrap_or_default());
         self.durations.iter().copied().max().context("an honest client did not get through a single round")
     }
 
@@ -133,10 +133,10 @@ impl HonestClient {
             let response = connection.exchange(frames::fetch(TOPIC, &[(self.partition, next)], 1 << 20, 500)?)?;
             let (_, _, bytes) = frames::decode_fetch(response)?.pop().context("a response without a partition")?;
             for (offset, value) in records(&bytes)? {
-                ensure!(offset == next && value == format!("honest {offset}").into_bytes(), "offset {offset} is wrong");
+                ensure!(offset == next && value == format!("honest {offset}").into_bytes(), "wrong record at {offset}");
                 next += 1;
             }
-            ensure!(!bytes.is_empty(), "nothing at offset {next} of {}", self.rounds);
+            ensure!(!bytes.is_empty(), "no record at offset {next}, although {} were produced", self.rounds);
         }
         Ok(next)
     }

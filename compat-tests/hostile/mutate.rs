@@ -2,8 +2,8 @@
 
 use crate::rng::Rng;
 
-/// Returns the frame with one to four faults. In nine of ten cases the length is corrected, so that the broker
-/// decodes more than the length.
+/// Returns the frame with one to four faults. In nine of ten cases the length prefix is updated to match, so that
+/// the broker goes on to decode the request.
 pub fn mutated(frame: &[u8], rng: &mut Rng) -> Vec<u8> {
     let mut frame = frame.to_vec();
     for _ in 0..=rng.below(4) {

@@ -67,7 +67,7 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         }
         request.with_client_software_name(text("judge")).with_client_software_version(text("1"))
     });
-    // Validated only, so that malformed copies create no topics.
+    // `validate_only` is set, so that malformed copies create no topics.
     all(&mut found, 2..=7, |_| {
         let config = CreatableTopicConfig::default().with_name(text("retention.ms")).with_value(Some(text("1000")));
         let topic = CreatableTopic::default().with_name(name("seed")).with_num_partitions(1).with_replication_factor(1);
@@ -134,7 +134,7 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = describe_quorum_request::TopicData::default().with_topic_name(name("__cluster_metadata"));
         DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![part])])
     });
-    // Validated only, where the version permits it; version 0 updates an unknown feature instead.
+    // `validate_only` is set from v1 on. UpdateFeatures v0 lacks the flag, so it updates an unknown feature instead.
     all(&mut found, 0..=2, |v| {
         let feature = if v == 0 { "no.such.version" } else { "share.version" };
         let key = update_features_request::FeatureUpdateKey::default().with_feature(text(feature));
@@ -153,8 +153,8 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = describe_topic_partitions_request::TopicRequest::default().with_name(name(TOPIC));
         DescribeTopicPartitionsRequest::default().with_topics(vec![topic])
     });
-    // All other strings stay empty. A few changed bytes cannot turn them into a quota key, a user or a principal, so
-    // malformed copies cannot throttle or lock out honest clients.
+    // All strings except these names stay empty. A few changed bytes cannot turn an empty string into a quota key, a
+    // user or a principal, so malformed copies cannot throttle or lock out honest clients.
     let names = Names { topic: (TOPIC, id), group: "hostile-group", transactional_id: "hostile-producer" };
     for key in GENERATED.concat() {
         let schema = Schemas::kafka()?.of(key, "request")?;
@@ -180,12 +180,13 @@ fn all<R: Request + Default>(
     }
 }
 
-/// `judge seeds DIR`: writes the seeds for fuzzing, frames without their lengths and batches of every codec.
+/// `judge seeds DIR`: writes the seeds for fuzzing. These are frames without their length prefix, and batches of every
+/// codec.
 ///
 /// # Errors
 /// The directory cannot be written.
 pub fn write(args: &[String]) -> Result<bool> {
-    let [dir] = args else { bail!("seeds DIR") };
+    let [dir] = args else { bail!("usage: judge seeds DIR") };
     let dir = Path::new(dir);
     for kind in ["frame", "batch"] {
         std::fs::create_dir_all(dir.join(kind))?;

@@ -48,7 +48,7 @@ impl AuthorizationServer {
     /// No port is free.
     pub fn start(lifetime_seconds: u64) -> Result<Self> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-        let (x, y) = key.der_bytes().get(1..).and_then(|point| point.split_at_checked(32)).context("no point")?;
+        let (x, y) = key.der_bytes().get(1..).and_then(|point| point.split_at_checked(32)).context("key too short")?;
         let encoded = |part: &[u8]| URL_SAFE_NO_PAD.encode(part);
         let jwk = json!({"kty": "EC", "crv": "P-256", "kid": "one", "x": encoded(x), "y": encoded(y), "use": "sig"});
         let tokens = Arc::new(AtomicU32::new(0));
@@ -145,7 +145,7 @@ impl State {
 }
 
 /// Returns the subject of the form's JWT assertion (RFC 7523), provided it uses RS256 and the form has no scope. The
-/// signature is not verified: no broker ever sees it.
+/// signature is not verified: no broker ever sees the assertion.
 fn asserted_user(form: &str) -> Option<String> {
     let assertion = parameter(form, "assertion")?;
     let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(assertion.split('.').nth(1)?).ok()?).ok()?;

@@ -69,7 +69,7 @@ impl Node {
         Self::at(dir, layout, port::free()?, port::free()?)
     }
 
-    /// The same as [`Node::new`], on given ports: other nodes may have them in their configuration already.
+    /// The same as [`Node::new`], but with the given ports, which the configurations of other nodes may already name.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -263,10 +263,10 @@ fn wait_until_ready(process: &Process, port: u16) -> Result<()> {
         // Back off by waiting on the process, so that an exit is noticed immediately.
         let pause = if since.elapsed() < Duration::from_millis(250) { 1 } else { 20 };
         if let Some(status) = process.wait(Duration::from_millis(pause)) {
-            bail!("it exited with {status}; the end of its log:\n{}", process.log_tail());
+            bail!("the broker exited with {status}; the end of its log:\n{}", process.log_tail());
         }
         if since.left_of(START_TIMEOUT).is_none() {
-            bail!("it does not respond after {START_TIMEOUT:?}; the end of its log:\n{}", process.log_tail());
+            bail!("the broker did not respond within {START_TIMEOUT:?}; the end of its log:\n{}", process.log_tail());
         }
     }
 }
@@ -285,7 +285,7 @@ pub fn api_versions(address: SocketAddr) -> Result<Vec<(i16, i16, i16)>> {
     stream.read_exact(&mut length)?;
     let mut response = vec![0; usize::try_from(u32::from_be_bytes(length))?.min(1 << 20)];
     stream.read_exact(&mut response)?;
-    let (head, rows) = response.split_at_checked(10).context("a short response")?;
+    let (head, rows) = response.split_at_checked(10).context("the ApiVersions response is too short")?;
     if head.get(..6) != Some(&[0, 0, 0, 1, 0, 0]) {
         bail!("ApiVersions returned {head:?}");
     }

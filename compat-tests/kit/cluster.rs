@@ -12,7 +12,7 @@ use super::properties::{Layout, Quorum};
 use super::stopwatch::Stopwatch;
 use crate::raw::Connection;
 
-/// Node ids: none is a default, and they have gaps.
+/// Node ids: deliberately neither defaults nor consecutive.
 pub const IDS: [i32; 3] = [3, 5, 8];
 /// Time limit for a cluster to start on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -77,7 +77,7 @@ impl Cluster {
         // Start the nodes in parallel: none responds before a majority of the voters runs.
         let brokers = std::thread::scope(|scope| {
             let starts: Vec<_> = nodes.iter().map(|node| scope.spawn(move || node.start(kind))).collect();
-            let ended = starts.into_iter().map(|it| it.join().map_err(|_| anyhow!("a start panicked"))?.map(Some));
+            let ended = starts.into_iter().map(|it| it.join().map_err(|_| anyhow!("node startup panicked"))?.map(Some));
             ended.collect::<Result<Vec<_>>>()
         })?;
         let cluster = Self { kind, nodes, brokers };
@@ -141,7 +141,7 @@ impl Cluster {
     pub fn start_again(&mut self, id: i32) -> Result<()> {
         let kind = self.kind;
         let (slot, node) = self.slot(id)?;
-        ensure!(slot.is_none(), "node {id} runs");
+        ensure!(slot.is_none(), "node {id} is already running");
         *slot = Some(node.start(kind)?);
         self.wait_for_brokers()
     }
@@ -153,8 +153,8 @@ impl Cluster {
     /// A broker does not shut down cleanly.
     pub fn end(mut self, clean: bool) -> Result<Vec<Node>> {
         let brokers: Vec<Broker> = self.brokers.iter_mut().filter_map(Option::take).collect();
-        // The last two brokers have no majority left for a controlled shutdown, and Apache Kafka waits for one for five
-        // minutes.
+        // A controlled shutdown needs a majority of the voters, which is lost while the last two nodes stop. Apache
+        // Kafka would then wait for five minutes.
         let with_majority = brokers.len().saturating_sub(2);
         let always_stops = self.kind == Kind::Ottla;
         for (at, broker) in brokers.into_iter().enumerate() {

@@ -18,7 +18,7 @@ pub enum Release {
     /// The release that Ottla is compared with.
     #[default]
     Judge,
-    /// A later release. Directories and clusters are exchanged between it and Ottla as well.
+    /// A later release. Tests also migrate log directories and clusters between this release and Ottla.
     Next,
 }
 
@@ -51,7 +51,7 @@ impl Release {
         }
     }
 
-    /// Returns the release whose version a check's name ends with, else [`Release::Judge`].
+    /// Returns [`Release::Next`] if the check's name ends with that release's version, otherwise [`Release::Judge`].
     pub fn of(check: &str) -> Self {
         if check.ends_with(Self::Next.version()) { Self::Next } else { Self::Judge }
     }
@@ -78,7 +78,7 @@ impl Release {
         }
     }
 
-    /// Returns the pom of the release. Some tools of 4.4.0 were never published, and no broker needs them.
+    /// Returns the pom of the release. For 4.4.0 it omits some tools that were never published; no broker needs them.
     fn pom(self) -> String {
         let absent = ["connect-file", "connect-mirror", "trogdor"];
         let is_there = |line: &&str| self == Self::Judge || !absent.iter().any(|artifact| line.contains(artifact));

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail};
 
 /// Returns the top folder of this checkout.
 pub fn checkout() -> Result<&'static Path> {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("this crate lies one folder below the checkout's top")
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the folder of this crate has no parent")
 }
 
 /// Returns `$OTTLA_CACHE`, else `$XDG_CACHE_HOME/ottla`, else `~/.cache/ottla`, as `cargo x` does.

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use anyhow::{Result, bail};
 
-/// The ports to choose from. They are below the ephemeral range, where an outgoing connection could take the port of a
+/// The ports to choose from. They are below the ephemeral range, so that no outgoing connection takes the port of a
 /// broker while it restarts.
 const PORTS: Range<u16> = 10_000..32_000;
 

@@ -181,7 +181,7 @@ impl Process {
 /// The process does not exist.
 pub fn cpu(pid: u32) -> Result<Duration> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    let after_name = stat.rsplit_once(')').context("/proc/PID/stat without a name")?.1;
+    let after_name = stat.rsplit_once(')').context("/proc/PID/stat has no process name")?.1;
     let mut fields = after_name.split_whitespace().skip(11).map(str::parse::<u64>);
     let (user, system) = (fields.next().context("no utime")??, fields.next().context("no stime")??);
     Ok(ticks(user + system))
@@ -193,7 +193,7 @@ pub fn cpu(pid: u32) -> Result<Duration> {
 /// `/proc/stat` is malformed.
 pub fn machine_cpu() -> Result<Duration> {
     let stat = std::fs::read_to_string("/proc/stat")?;
-    let all = stat.lines().next().context("an empty /proc/stat")?.split_whitespace().skip(1);
+    let all = stat.lines().next().context("/proc/stat is empty")?.split_whitespace().skip(1);
     // user, nice, system, idle, iowait, irq, softirq, steal
     let spent = all.take(8).enumerate().filter(|(at, _)| !matches!(at, 3 | 4));
     Ok(ticks(spent.map(|(_, field)| field.parse::<u64>()).sum::<Result<u64, _>>()?))

@@ -51,7 +51,7 @@ impl Report {
                     while let Some(check) = checks.get(next.fetch_add(1, Ordering::Relaxed)) {
                         let watch = Stopwatch::start();
                         let result = catch_unwind(AssertUnwindSafe(|| (check.run)()))
-                            .unwrap_or_else(|_| Err(anyhow::anyhow!("it panicked, see above")));
+                            .unwrap_or_else(|_| Err(anyhow::anyhow!("the check panicked, see above")));
                         let took = watch.elapsed();
                         let (mark, remark, fault) = match result {
                             Ok(remark) => ("ok    ", remark, None),
@@ -60,7 +60,7 @@ impl Report {
                         let row = Row { name: check.name.clone(), took, fault };
                         let mut rows = self.rows.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
                         println!("{mark} {:>6.2} s  {}  {remark}", took.as_secs_f64(), row.name);
-                        // Also printed immediately, since a long run may be interrupted.
+                        // Print the error now as well as at the end, since a long run may be interrupted.
                         row.fault.iter().for_each(|fault| println!("{fault}"));
                         rows.push(row);
                     }

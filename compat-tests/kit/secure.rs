@@ -65,7 +65,8 @@ impl SecureNode {
         Ok(Self { node, address: format!("localhost:{port}"), certificates })
     }
 
-    /// Returns the options with which kcat logs in. Debian's kcat fails with SCRAM, also against Apache Kafka.
+    /// Returns the options with which kcat logs in. They select PLAIN, because Debian's kcat fails with SCRAM, even
+    /// against Apache Kafka.
     pub fn kcat_options(&self) -> Vec<String> {
         let authority = format!("ssl.ca.location={}", self.certificates.join("ca.pem").display());
         let options = ["security.protocol=SASL_SSL", &authority, "sasl.mechanism=PLAIN", "sasl.username=alice"];

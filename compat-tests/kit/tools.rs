@@ -45,7 +45,7 @@ pub struct Tools {
 }
 
 impl Tools {
-    /// Starts the JVM without waiting for it; that takes about half a second.
+    /// Starts the JVM and returns at once. The JVM needs about half a second to become ready.
     ///
     /// # Errors
     /// Kafka's jars cannot be fetched, or no JVM starts.

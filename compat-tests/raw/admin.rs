@@ -28,10 +28,10 @@ pub fn group(id: &str) -> GroupId {
     GroupId(StrBytes::from_string(id.to_owned()))
 }
 
-/// Waits until the coordinator of a group has loaded it. The request creates `__consumer_offsets` if it does not exist.
+/// Waits until the coordinator of a group has loaded it. FindCoordinator creates `__consumer_offsets` if necessary.
 ///
 /// # Errors
-/// The coordinator does not respond without an error in time.
+/// The coordinator is not ready in time.
 pub fn wait_for_coordinator(connection: &mut Connection, id: &str) -> Result<()> {
     let since = Stopwatch::start();
     let find = FindCoordinatorRequest::default().with_key(group(id).0);
@@ -45,7 +45,7 @@ pub fn wait_for_coordinator(connection: &mut Connection, id: &str) -> Result<()>
     Ok(())
 }
 
-/// Waits until a transactional id has a coordinator. The request creates `__transaction_state` if it does not exist.
+/// Waits until a transactional id has a coordinator. FindCoordinator creates `__transaction_state` if necessary.
 ///
 /// # Errors
 /// No coordinator is found in time.

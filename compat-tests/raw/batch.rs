@@ -104,7 +104,7 @@ pub fn records(bytes: &[u8]) -> Result<Vec<(i64, Vec<u8>)>> {
         let stored = u32::from_be_bytes(*batch.bytes.get(17..).and_then(<[u8]>::first_chunk).context("no CRC")?);
         let checked = batch.bytes.get(21..).context("no attributes")?;
         ensure!(stored == crc32c::crc32c(checked), "the batch at offset {} has a wrong CRC", batch.base);
-        ensure!(checked.first_chunk() == Some(&[0, 0]), "the batch at offset {} has other attributes", batch.base);
+        ensure!(checked.first_chunk() == Some(&[0, 0]), "the batch at offset {} has nonzero attributes", batch.base);
         let count = i32::from_be_bytes(*batch.bytes.get(57..).and_then(<[u8]>::first_chunk).context("no count")?);
         let mut rest = batch.bytes.get(HEADER..).context("no records")?;
         for _ in 0..count {
@@ -115,9 +115,9 @@ pub fn records(bytes: &[u8]) -> Result<Vec<(i64, Vec<u8>)>> {
             varint(&mut record)?;
             let delta = varint(&mut record)?;
             let key = varint(&mut record)?;
-            record = record.get(usize::try_from(key.max(0))?..).context("a key is longer than its batch")?;
+            record = record.get(usize::try_from(key.max(0))?..).context("a key is longer than its record")?;
             let length = usize::try_from(varint(&mut record)?)?;
-            let value = record.get(..length).context("a value is longer than its batch")?;
+            let value = record.get(..length).context("a value is longer than its record")?;
             records.push((batch.base + delta, value.to_vec()));
         }
         ensure!(rest.is_empty(), "the batch at offset {} has bytes after its records", batch.base);
@@ -156,7 +156,7 @@ pub fn varint(bytes: &mut &[u8]) -> Result<i64> {
             break;
         }
     }
-    bail!("a varint does not end")
+    bail!("a varint is truncated or longer than 64 bits")
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ impl Connection {
         Ok(Self { stream, next: 0 })
     }
 
-    /// Returns the same connection for another thread: one sends, the other receives.
+    /// Returns a second handle to the connection, so that one thread can send while another receives.
     ///
     /// # Errors
     /// No file descriptor is left.
@@ -95,7 +95,7 @@ impl Connection {
         let id = self.send(&mut frame)?;
         let response = self.receive()?;
         let got = response.first_chunk().map(|bytes| i32::from_be_bytes(*bytes));
-        ensure!(got == Some(id), "the response to correlation id {id} has {got:?}");
+        ensure!(got == Some(id), "expected correlation id {id} in the response, got {got:?}");
         Ok(response)
     }
 
@@ -138,9 +138,9 @@ impl Connection {
     pub fn receive_into(&mut self, buffer: &mut Vec<u8>) -> Result<()> {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length).context("receiving")?;
-        let length = usize::try_from(i32::from_be_bytes(length)).context("a negative length")?;
+        let length = usize::try_from(i32::from_be_bytes(length)).context("the response length is negative")?;
         if length > MAX_RESPONSE {
-            bail!("a response of {length} bytes");
+            bail!("a response of {length} bytes is too large");
         }
         buffer.resize(length, 0);
         self.stream.read_exact(buffer).context("receiving")

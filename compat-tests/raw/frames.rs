@@ -1,5 +1,4 @@
-//! Produce v9 and Fetch v12 frames. These are the newest versions with topic names, so no topic id has to be looked up
-//! first.
+//! Produce v9 and Fetch v12 frames. These versions identify topics by name, so no topic id has to be looked up first.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -94,7 +93,7 @@ pub fn fetch_in_epoch(
     frame(0, FETCH, &request)
 }
 
-/// Encodes a Fetch frame without a fetch session that waits for more bytes than these partitions will ever have.
+/// Encodes a sessionless Fetch frame that waits for more bytes than these partitions will ever have.
 ///
 /// # Errors
 /// The same as for [`fetch`].
@@ -118,7 +117,7 @@ pub type FetchedPartition = (i32, i64, Bytes);
 /// The response is malformed or has an error code.
 pub fn decode_fetch(mut response: Bytes) -> Result<Vec<FetchedPartition>> {
     ResponseHeader::decode(&mut response, 1)?;
-    let body = FetchResponse::decode(&mut response, FETCH).context("a Fetch response")?;
+    let body = FetchResponse::decode(&mut response, FETCH).context("cannot decode the Fetch response")?;
     ensure!(body.error_code == 0, "Fetch returned error {}", body.error_code);
     let mut parts = Vec::new();
     for part in body.responses.into_iter().flat_map(|topic| topic.partitions) {

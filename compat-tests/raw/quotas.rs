@@ -56,7 +56,7 @@ pub fn produce(
     // Use the current time, or retention would delete the records.
     let batch = batch_with_payload(0, &payload, 1, None, i64::try_from(stopwatch::now_ms())?)?;
     let mut frame = frames::produce(topic, 1, &[(partition, &batch)])?;
-    frame.get_mut(CLIENT_ID).context("a client id")?.copy_from_slice(client_id.as_bytes());
+    frame.get_mut(CLIENT_ID).context("the frame has no client id")?.copy_from_slice(client_id.as_bytes());
     let (since, mut bytes) = (Stopwatch::start(), 0);
     while continues(bytes) {
         let (_, partitions) = frames::decode_produce(connection.exchange(frame.clone())?)?;

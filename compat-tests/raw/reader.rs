@@ -5,8 +5,8 @@ use anyhow::{Context, Result, ensure};
 use super::record::{self, StoredBatch};
 use super::{Connection, frames, split_batches};
 
-/// Fetches every batch of a partition from `start` up to the high watermark, `max_bytes` at a time or at least one
-/// batch.
+/// Fetches every batch of a partition from `start` up to the high watermark. Each fetch returns up to `max_bytes`, but
+/// at least one batch.
 ///
 /// # Errors
 /// The partition returns no records below its high watermark, or a batch is malformed.
@@ -29,7 +29,7 @@ pub fn fetch_all(
         let batches = record::read(bytes.get(..whole).unwrap_or_default())?;
         for batch in batches {
             let end = batch.base + i64::from(batch.last_delta) + 1;
-            ensure!(end > next, "{topic}-{partition}: the batch at {} was fetched from offset {next} on", batch.base);
+            ensure!(end > next, "{topic}-{partition}: the batch at {} ends before fetch offset {next}", batch.base);
             next = end;
             fetched.push(batch);
         }

@@ -122,16 +122,16 @@ pub fn read(bytes: &[u8]) -> Result<Vec<StoredBatch>> {
         read += whole.bytes.len();
         batches.push(read_one(whole.bytes).with_context(|| format!("the batch at offset {}", whole.base))?);
     }
-    ensure!(read == bytes.len(), "{} bytes are an incomplete batch", bytes.len() - read);
+    ensure!(read == bytes.len(), "the last {} bytes are an incomplete batch", bytes.len() - read);
     Ok(batches)
 }
 
 fn read_one(bytes: &[u8]) -> Result<StoredBatch> {
-    let at = |from: usize| bytes.get(from..).context("a short header");
+    let at = |from: usize| bytes.get(from..).context("the batch header is truncated");
     let i64_at = |from: usize| -> Result<i64> { Ok(i64::from_be_bytes(*at(from)?.first_chunk().context("short")?)) };
     let i32_at = |from: usize| -> Result<i32> { Ok(i32::from_be_bytes(*at(from)?.first_chunk().context("short")?)) };
     let i16_at = |from: usize| -> Result<i16> { Ok(i16::from_be_bytes(*at(from)?.first_chunk().context("short")?)) };
-    ensure!(i32_at(17)?.cast_unsigned() == crc32c::crc32c(at(21)?), "a wrong CRC");
+    ensure!(i32_at(17)?.cast_unsigned() == crc32c::crc32c(at(21)?), "the CRC does not match");
     let (base, attributes, base_timestamp, count) = (i64_at(0)?, i16_at(21)?, i64_at(27)?, i32_at(57)?);
     let payload = decompressed(attributes & 7, at(HEADER)?)?;
     let mut rest = payload.as_slice();
@@ -161,7 +161,7 @@ fn read_one(bytes: &[u8]) -> Result<StoredBatch> {
 
 fn field(record: &mut &[u8]) -> Result<Option<Vec<u8>>> {
     let Ok(length) = usize::try_from(varint(record)?) else { return Ok(None) };
-    let (bytes, rest) = record.split_at_checked(length).context("a field is longer than its batch")?;
+    let (bytes, rest) = record.split_at_checked(length).context("a key or value is longer than its record")?;
     *record = rest;
     Ok(Some(bytes.to_vec()))
 }

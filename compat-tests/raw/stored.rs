@@ -33,7 +33,7 @@ fn fetch_partition(connection: &mut Connection, topic: &str, partition: i32, end
                 next = whole.base + whole.offsets;
             }
         }
-        ensure!(next > before, "no records are returned at offset {before}, before the end at {end}");
+        ensure!(next > before, "the fetch at offset {before} returned no records, but the log ends at {end}");
     }
     Ok(batches)
 }

@@ -1,4 +1,4 @@
-//! Requests of a transactional producer, and a minimal such producer for a single-node cluster.
+//! Requests of a transactional producer, and a minimal producer that sends them to a single-node cluster.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use super::{Connection, Producer, admin};
 use crate::kit::Stopwatch;
 
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
-/// Transaction timeout, longer than any check.
+/// Transaction timeout, long enough that no transaction expires during a check.
 const TIMEOUT_MS: i32 = 900_000;
 /// Errors that are retried: the coordinator is not available yet, or has not completed the previous transaction.
 const RETRIED: [i16; 4] = [14, 15, 16, 51];
@@ -40,7 +40,7 @@ pub struct Versions {
 impl Versions {
     /// Before KIP-890: the producer keeps its epoch.
     pub const ONE: Self = Self { init: 4, produce: 11, commit_offsets: 3, end: 3, adds: true };
-    /// KIP-890: each transaction has an epoch of its own. Newer versions of Produce have topic ids.
+    /// KIP-890: each transaction has an epoch of its own. Uses Produce v12, because v13 needs topic ids.
     pub const TWO: Self = Self { init: 5, produce: 12, commit_offsets: 5, end: 5, adds: false };
 }
 
@@ -139,13 +139,13 @@ impl Transactional {
     }
 }
 
-/// Returns the first error code in a response of version 3.
+/// Returns the first error code in an AddPartitionsToTxn v3 response, or 0 if there is no error.
 pub fn added(response: &AddPartitionsToTxnResponse) -> i16 {
     let results = response.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
     results.map(|it| it.partition_error_code).find(|code| *code != 0).unwrap_or_default()
 }
 
-/// Returns error code and base offset of the only partition.
+/// Returns the error code and base offset of the only partition.
 pub fn produced(response: &ProduceResponse) -> (i16, i64) {
     let parts = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     parts.map(|part| (part.error_code, part.base_offset)).next().unwrap_or((-1, -1))
@@ -195,7 +195,7 @@ impl TransactionalProducer {
     }
 
     /// Does the same as [`TransactionalProducer::write`], but does not add the partition to the transaction. If the
-    /// broker does not verify that, the records belong to a hanging transaction.
+    /// broker has partition verification disabled, this creates a hanging transaction.
     ///
     /// # Errors
     /// The broker rejects the request.

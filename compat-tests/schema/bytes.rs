@@ -1,4 +1,4 @@
-//! Encodes and decodes messages by their schemas, with flexible versions (KIP-482).
+//! Encodes and decodes messages according to their schemas, including flexible versions (KIP-482).
 
 use anyhow::{Context, Result, bail, ensure};
 use uuid::Uuid;
@@ -32,7 +32,7 @@ impl Schema {
     /// # Errors
     /// The value does not match the schema, or the client id is too long.
     pub fn frame(&self, value: &Value, version: i16, client_id: &str) -> Result<Vec<u8>> {
-        let key = self.key.context("a message without an API key")?;
+        let key = self.key.context("the schema has no API key")?;
         let mut out = [&[0_u8; 4][..], &key.to_be_bytes(), &version.to_be_bytes(), &[0; 4]].concat();
         out.extend(i16::try_from(client_id.len())?.to_be_bytes());
         out.extend(client_id.as_bytes());
@@ -51,7 +51,7 @@ impl Schema {
     pub fn read(&self, bytes: &[u8], version: i16) -> Result<Value> {
         let mut input = bytes;
         let value = get_fields(&mut input, &self.fields, self.at(version))?;
-        ensure!(input.is_empty(), "{} bytes follow", input.len());
+        ensure!(input.is_empty(), "the message has {} trailing bytes", input.len());
         Ok(value)
     }
 }
@@ -64,7 +64,7 @@ fn put_fields(out: &mut Vec<u8>, fields: &[Field], value: &Value, at: At) -> Res
     let Value::Struct(values) = value else { bail!("{value:?} is not a struct") };
     let mut tags = Vec::new();
     for field in fields.iter().filter(|field| field.versions.has(at.version)) {
-        let (_, value) = values.iter().find(|(name, _)| *name == field.name).context("a field without a value")?;
+        let (_, value) = values.iter().find(|(name, _)| *name == field.name).context("a field has no value")?;
         if !is_tagged(field, at) {
             put(out, &field.kind, value, field.nullable.has(at.version), at)
                 .with_context(|| format!("in {}", field.name))?;
@@ -190,7 +190,7 @@ fn get(input: &mut &[u8], kind: &FieldType, nullable: bool, at: At) -> Result<Va
         FieldType::Array(inner) => match length(input, at.flexible, 4)? {
             None => null()?,
             Some(length) => {
-                ensure!(length <= input.len(), "{length} elements in {} bytes", input.len());
+                ensure!(length <= input.len(), "an array of {length} elements cannot fit in {} bytes", input.len());
                 Value::Array((0..length).map(|_| get(input, inner, false, at)).collect::<Result<_>>()?)
             }
         },
@@ -223,11 +223,11 @@ fn unsigned(input: &mut &[u8]) -> Result<usize> {
             return Ok(value);
         }
     }
-    bail!("a number longer than five bytes")
+    bail!("a varint is longer than five bytes")
 }
 
 fn take<'a>(input: &mut &'a [u8], len: usize) -> Result<&'a [u8]> {
-    let (front, rest) = input.split_at_checked(len).context("the bytes end early")?;
+    let (front, rest) = input.split_at_checked(len).context("the message is truncated")?;
     *input = rest;
     Ok(front)
 }

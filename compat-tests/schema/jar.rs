@@ -14,17 +14,17 @@ const ENTRY: &[u8] = b"PK\x01\x02";
 /// The file is not a jar.
 pub fn schemas(path: &Path) -> Result<Vec<(String, String)>> {
     let jar = std::fs::read(path)?;
-    let end = jar.windows(4).rposition(|four| four == END).context("a jar without an end")?;
+    let end = jar.windows(4).rposition(|four| four == END).context("the jar's end record is missing")?;
     let count = number(&jar, end + 10, 2)?;
     let mut at = number(&jar, end + 16, 4)?;
     let mut schemas = Vec::new();
     for _ in 0..count {
         if jar.get(at..at + 4) != Some(ENTRY) {
-            bail!("an invalid directory in {}", path.display());
+            bail!("the central directory of {} is invalid", path.display());
         }
         let [name, extra, comment] = [28, 30, 32].map(|field| number(&jar, at + field, 2));
         let (name, extra, comment) = (name?, extra?, comment?);
-        let text = jar.get(at + 46..at + 46 + name).context("an incomplete name")?;
+        let text = jar.get(at + 46..at + 46 + name).context("a file name in the jar is truncated")?;
         let text = String::from_utf8_lossy(text).into_owned();
         if text.starts_with("common/") && text.ends_with(".json") {
             schemas.push((text, file(&jar, at)?));
@@ -38,18 +38,18 @@ fn file(jar: &[u8], entry: usize) -> Result<String> {
     let (method, compressed, local) =
         (number(jar, entry + 10, 2)?, number(jar, entry + 20, 4)?, number(jar, entry + 42, 4)?);
     let from = local + 30 + number(jar, local + 26, 2)? + number(jar, local + 28, 2)?;
-    let bytes = jar.get(from..from + compressed).context("an incomplete file")?;
+    let bytes = jar.get(from..from + compressed).context("a file in the jar is truncated")?;
     let mut text = String::new();
     match method {
         0 => text.push_str(std::str::from_utf8(bytes)?),
         8 => drop(flate2::read::DeflateDecoder::new(bytes).read_to_string(&mut text)?),
-        other => bail!("compression {other}"),
+        other => bail!("unsupported compression method {other}"),
     }
     Ok(text)
 }
 
 /// Reads a little-endian number of `len` bytes.
 fn number(jar: &[u8], at: usize, len: usize) -> Result<usize> {
-    let bytes = jar.get(at..at + len).context("an incomplete jar")?;
+    let bytes = jar.get(at..at + len).context("the jar is truncated")?;
     Ok(bytes.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)))
 }

@@ -6,7 +6,7 @@ use super::read::{Field, FieldType, Schema};
 use super::value::Value;
 use crate::rng::Rng;
 
-/// Maximum nesting depth: enough for every message, while bounding recursive ones.
+/// Nesting depth from which arrays are left empty, so that a recursive schema yields a finite message.
 const DEEPEST: usize = 8;
 
 /// Returns a random message of this schema and version.

@@ -26,16 +26,16 @@ impl Versions {
     }
 }
 
-/// A message, or the key or value of a record.
+/// The schema of a message, or of the key or value of a record.
 #[derive(Clone, Debug)]
 pub struct Schema {
     pub name: String,
     pub key: Option<i16>,
     /// `request`, `response`, `metadata`, `coordinator-key`, ...
     pub role: String,
-    /// True if brokers serve it.
+    /// True if brokers serve this API.
     pub on_brokers: bool,
-    /// True if controllers serve it.
+    /// True if controllers serve this API.
     pub on_controllers: bool,
     pub versions: Versions,
     pub flexible: Versions,
@@ -76,7 +76,7 @@ pub enum FieldType {
 pub struct Schemas(BTreeMap<String, Schema>);
 
 impl Schemas {
-    /// Returns the schemas of the release that Ottla is compared with, read once.
+    /// Returns the schemas of the Kafka release that Ottla is compared with. They are cached after the first call.
     ///
     /// # Errors
     /// Kafka's jars cannot be fetched.
@@ -124,7 +124,7 @@ impl Schemas {
     /// The API does not exist.
     pub fn of(&self, key: i16, role: &str) -> Result<&Schema> {
         let found = self.all().find(|schema| schema.role == role && schema.key == Some(key));
-        found.with_context(|| format!("there is no {role} of API {key}"))
+        found.with_context(|| format!("API {key} has no {role} schema"))
     }
 }
 
@@ -133,7 +133,7 @@ fn schema(text: &str) -> Result<Schema> {
     let common = json["commonStructs"].as_array().cloned().unwrap_or_default();
     let on = |listener: &str| json["listeners"].as_array().into_iter().flatten().any(|it| it == listener);
     Ok(Schema {
-        name: json["name"].as_str().context("no name")?.to_owned(),
+        name: json["name"].as_str().context("the schema has no name")?.to_owned(),
         key: json["apiKey"].as_i64().map(i16::try_from).transpose()?,
         role: json["type"].as_str().unwrap_or_default().to_owned(),
         on_brokers: on("broker"),
@@ -166,8 +166,8 @@ fn fields(json: &Json, common: &[Json]) -> Result<Vec<Field>> {
 }
 
 fn field(json: &Json, common: &[Json]) -> Result<Field> {
-    let name = json["name"].as_str().context("a field without a name")?.to_owned();
-    let kind = kind(json["type"].as_str().context("a field without a type")?, json, common)
+    let name = json["name"].as_str().context("a field has no name")?.to_owned();
+    let kind = kind(json["type"].as_str().context("a field has no type")?, json, common)
         .with_context(|| format!("in the field {name}"))?;
     Ok(Field {
         versions: versions(&json["versions"])?,

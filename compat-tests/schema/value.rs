@@ -5,9 +5,10 @@ use uuid::Uuid;
 
 use super::read::{Field, FieldType};
 
-/// Placeholder for the element's number in strings and UUIDs, in characters that are valid in topic names.
+/// Placeholder in the strings and UUIDs of a [`Value::Repeated`] element. Each copy replaces it with its own number,
+/// written in characters that are valid in topic names.
 pub const NUMBERED: [u8; 4] = *b"####";
-/// Placeholder for the element's number in int32 fields.
+/// The same placeholder for int32 fields.
 pub const NUMBERED_INT: i32 = i32::from_be_bytes(*b"$$$$");
 
 /// Value of a field or a message.
@@ -23,7 +24,7 @@ pub enum Value {
     Array(Vec<Value>),
     /// An array with this many copies of an element. Placeholders in it ([`NUMBERED`]) become the copy's number.
     Repeated(Box<Value>, usize),
-    /// The fields of the version, in order.
+    /// The fields that exist in the message's version, in schema order.
     Struct(Vec<(String, Value)>),
 }
 
@@ -55,8 +56,9 @@ impl Value {
         }
     }
 
-    /// Returns one line for each leaf, as the differential tests write responses: `topics[0].partitions[1].errorcode:
-    /// 3`. Names are in lower case without underscores, since each language writes them differently.
+    /// Returns one line for each leaf, in the format that the differential tests use for responses:
+    /// `topics[0].partitions[1].errorcode: 3`. Names are in lower case without underscores, since Java and Rust spell
+    /// them differently.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         self.walk("", &mut lines);
@@ -132,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copies_are_numbered_where_they_are_marked() {
+    fn placeholders_are_replaced_with_the_number_of_the_copy() {
         let copies = Copies::new(b"x-####:$$$$");
         let mut out = Vec::new();
         [0, 65].into_iter().for_each(|number| copies.put(&mut out, number));

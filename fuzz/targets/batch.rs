@@ -26,7 +26,7 @@ fuzz_target!(|data: &[u8]| {
         if let Ok(payload) = payload(&batch, LIMIT) {
             assert!(payload.bytes().len() <= LIMIT.max(bytes.len()));
             let read = payload.records().filter(Result::is_ok).count();
-            assert!(walked.is_err() || read == seen, "walked {seen} records, read {read}");
+            assert!(walked.is_err() || read == seen, "the partial reader saw {seen} records, the full one {read}");
         }
     }
     let codec = CODECS.get(usize::from(rules_byte & 7)).copied();
@@ -40,16 +40,16 @@ fuzz_target!(|data: &[u8]| {
     let Ok(validated) = validate(&bytes, &rules, Timestamp(1_700_000_000_000)) else { return };
     let mut accepted = 0;
     for batch in Batches::new(&validated.bytes) {
-        let batch = batch.expect("an accepted batch is complete");
-        batch.check_crc().expect("an accepted batch has a correct checksum");
-        let payload = payload(&batch, LIMIT).expect("an accepted batch can be decompressed");
+        let batch = batch.expect("an accepted batch should be complete");
+        batch.check_crc().expect("an accepted batch should have a correct checksum");
+        let payload = payload(&batch, LIMIT).expect("an accepted batch should decompress");
         assert!(payload.records().all(|record| record.is_ok()), "an accepted batch has malformed records");
         accepted += 1;
     }
-    assert_eq!(accepted, validated.batches.len(), "the number of batches is reported correctly");
+    assert_eq!(accepted, validated.batches.len(), "the number of batches should be reported correctly");
 });
 
-/// Sets the correct checksum of each batch, so that the code after the check is reached.
+/// Sets the correct checksum of each batch, so that the code after the CRC check is reached.
 fn fix_checksums(bytes: &mut [u8]) {
     let mut rest = bytes;
     while let Some(length) = rest.get(8..12).and_then(|field| field.first_chunk()) {

@@ -1,5 +1,5 @@
-//! Fuzzes request frames: the header, the length check, and the decoder of every API and version must neither panic nor
-//! allocate much memory.
+//! Fuzzes request frames: the header parser, the length check, and the decoder of every API and version must neither
+//! panic nor allocate much memory.
 #![no_main]
 
 use std::future::Future;
@@ -63,6 +63,6 @@ fuzz_target!(|data: &[u8]| {
     let served = pin!(dispatch(&Node, Context::new(header, Arc::new(session)), frame));
     // Decoding never waits.
     let Poll::Ready(_) = served.poll(&mut Task::from_waker(Waker::noop())) else {
-        panic!("decoding must not wait");
+        panic!("decoding did not complete in one poll");
     };
 });

@@ -8,13 +8,13 @@ use crate::{paths, shell};
 /// The oldest version that builds the Go programs of `compat-tests`, as in their `go.mod` files.
 const OLDEST: (u32, u32) = (1, 26);
 
-/// The version to download, from the Go module proxy, as `go` itself does when it switches toolchains.
+/// The version to download. It comes from the Go module proxy, where `go` itself gets its toolchains.
 const VERSION: &str = "1.26.8";
 const MODULE: &str = "golang.org/toolchain@v0.0.1-go1.26.8.linux-amd64";
 const URL: &str = "https://proxy.golang.org/golang.org/toolchain/@v/v0.0.1-go1.26.8.linux-amd64.zip";
 const SHA256: &str = "30c2b1bf7dcc88d3eb0a1364e47ddd9128edb3110a30e8a0ef61cd5856b31de7";
 
-/// A module that requires this version. An installed `go` from 1.21 on downloads the toolchain for it by itself.
+/// A module that requires a recent Go. When run in this module, Go 1.21 or later downloads the required toolchain.
 const REQUIRING_MODULE: &str = "compat-tests/compat/suites/kgo";
 
 /// Installs the toolchain if necessary, and returns whether there is one.
@@ -64,7 +64,7 @@ pub fn toolchain() -> Result<bool> {
     Ok(made)
 }
 
-/// Returns whether the `go` in PATH is new enough, or downloads a newer one when a module requires it.
+/// Returns whether the `go` in PATH either is new enough or can download a newer toolchain by itself.
 fn is_installed_go_usable() -> bool {
     let version = || -> Result<String> {
         let mut go = shell::program("go", &["version"])?;

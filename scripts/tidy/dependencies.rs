@@ -1,4 +1,5 @@
-//! The permitted dependencies between the crates of this workspace, and the crates that pure ones must not depend on.
+//! The permitted dependencies between the crates of this workspace, and the crates that pure (I/O-free) crates must not
+//! depend on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,7 @@ use serde_json::Value;
 
 use crate::shell;
 
-/// The crates of this workspace with their permitted dependencies within it, including those of tests.
+/// Each workspace crate, with the workspace crates that it and its tests may depend on.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("model", &[]),
     ("wire", &["model"]),
@@ -125,7 +126,7 @@ const ALL_BELOW_CONTROLLER_SERVER: &[&str] = &[
     "telemetry",
 ];
 
-/// Crates without I/O: data types and decisions. No crate in [`EFFECTS`] may be among their direct or transitive
+/// Crates without I/O: data types and decision logic. No crate in [`EFFECTS`] may be among their direct or transitive
 /// dependencies.
 pub const PURE: &[&str] = &[
     "telemetry",
@@ -145,8 +146,8 @@ pub const PURE: &[&str] = &[
 const EFFECTS: &[&str] =
     &["async-std", "getrandom", "mio", "openraft", "rand", "rustix", "smol", "socket2", "time", "tokio"];
 
-/// Returns all dependencies within the workspace that are not permitted, and all paths from a pure crate to one with
-/// effects.
+/// Returns all dependencies within the workspace that are not permitted, and all paths from a pure crate to a crate in
+/// [`EFFECTS`].
 pub fn violations() -> Result<Vec<String>> {
     let metadata = shell::output(shell::cargo(&["metadata", "--format-version", "1"])?)?;
     let metadata: Value = serde_json::from_str(&metadata).context("cargo metadata did not print JSON")?;

@@ -8,8 +8,8 @@ use crate::{paths, shell};
 /// The maximum number of lines in a Rust file.
 const LONGEST: usize = 700;
 
-/// Markers of unfinished work and machine-specific paths. They are concatenated, so that this file does not violate the
-/// rule.
+/// Markers of unfinished work and machine-specific paths. Each is split in two, so that the check does not find it in
+/// this file.
 const STRAY: &[&str] = &[
     concat!("TO", "DO"),
     concat!("FIX", "ME"),
@@ -71,13 +71,13 @@ pub fn effects_in_pure_crates() -> Result<Vec<String>> {
     Ok(matches(files(|path| shipped_crate(path).is_some_and(|name| PURE.contains(&name)))?, EFFECTS))
 }
 
-/// Returns all uses of [`HOST_ONLY`] in other crates, except in tests.
+/// Returns all uses of [`HOST_ONLY`] outside of the `host` crate, except in tests.
 pub fn tasks_outside_of_host() -> Result<Vec<String>> {
     Ok(matches(files(|path| shipped_crate(path).is_some_and(|name| name != "host"))?, HOST_ONLY))
 }
 
 /// Returns every `select!` that does not start with `biased;`, except in tests. Without it tokio polls the branches in
-/// random order, so simulations would not be reproducible. Put a branch that may always be ready last, or it starves
+/// random order, so simulations would not be reproducible. If a branch may always be ready, put it last, or it starves
 /// the other branches.
 pub fn unordered_selects() -> Result<Vec<String>> {
     let mut found = Vec::new();
@@ -91,7 +91,7 @@ pub fn unordered_selects() -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// Returns the crate that a source file belongs to, if it is part of a program and not of its tests.
+/// Returns the crate that a source file belongs to; `None` for tests, examples and files outside of `src`.
 fn shipped_crate(path: &str) -> Option<&str> {
     let (name, file) = path.strip_prefix("src/")?.split_once('/')?;
     let is_test = file.split('/').any(|part| part.trim_end_matches(".rs").ends_with("tests") || part == "examples");
@@ -110,7 +110,7 @@ fn matches(files: Vec<(String, String)>, words: &[&str]) -> Vec<String> {
     found
 }
 
-/// Returns path and text of all matching files that git tracks or would track.
+/// Returns the path and text of all matching files that git tracks or would track.
 fn files(wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, String)>> {
     let list =
         shell::output(shell::program("git", &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?)?;

@@ -1,9 +1,9 @@
 //! Moves replicas between the log directories of this broker, each in a task of its own (`ReplicaAlterLogDirsManager`,
 //! `ReplicaAlterLogDirsThread`, KIP-113).
 //!
-//! [`Node::alter_log_dir`] starts a move. Its task copies records into a future log until the copy has caught up, has
-//! the controller assign the new directory, and then replaces the current log. `replication::alter_log_dirs` decides on
-//! the next step, `storage` copies.
+//! [`Node::alter_log_dir`] starts a move. Its task copies records into a future log until the copy has caught up. It
+//! then asks the controller to assign the new directory, and replaces the current log. `replication::alter_log_dirs`
+//! decides on the next step, and `storage` does the copying.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::node::Node;
 use crate::partition::{FutureReplica, Partition, ReplaceLogError};
 use crate::watchers::Watchers;
 
-/// Time after which an assignment is resent to the controller if it has not appeared in the metadata.
+/// Time after which a directory assignment that has not appeared in the metadata is resent to the controller.
 const ASSIGN_RETRY: Duration = Duration::from_secs(1);
 
 /// The moves in progress.
@@ -304,7 +304,7 @@ impl AlterLogDirsTask {
         }
         if !*has_caught_up {
             *has_caught_up = true;
-            // Flushed now, so that little is left to flush while appends are blocked.
+            // Flush now, so that little is left to flush when the logs are swapped, which blocks appends.
             let logs = node.logs.clone();
             let flushed = self.on_disk(move |replicas| {
                 logs.write_log_start_checkpoint(&replicas.future.dir);
@@ -402,7 +402,7 @@ impl AlterLogDirsTask {
         Duration::from_millis(ms.max(1).unsigned_abs().into())
     }
 
-    /// Runs `work` on a thread that may block. Returns `None` if it panicked, after cancelling the move.
+    /// Runs `work` on a thread that may block. If `work` panics, cancels the move and returns `None`.
     async fn on_disk<T: Send + 'static>(&self, work: impl FnOnce(&MovedReplica) -> T + Send + 'static) -> Option<T> {
         let replicas = MovedReplica { partition: self.partition.clone(), future: self.future.clone() };
         match host::task::blocking(move || work(&replicas)).await {

@@ -68,7 +68,7 @@ pub async fn auto_create(node: &Node, names: &[TopicName]) -> BTreeMap<TopicName
         let name = TopicName::from(topic.name.as_str());
         match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(errors.remove(&name)),
-            // Report the topic as unknown: it is reserved (`__cluster_metadata`), or the controller has changed.
+            // Report the topic as unknown: its name is reserved (`__cluster_metadata`), or the controller has changed.
             ErrorCode::InvalidRequest | ErrorCode::NotController => {
                 errors.insert(name, ErrorCode::UnknownTopicOrPartition);
             }

@@ -115,7 +115,7 @@ async fn clean_one(
             (job, bytes)
         })
         .await
-        // Mark the log uncleanable, or it would be picked again and starve all other logs.
+        // After a panic, mark the log uncleanable, or it would be picked again and starve all other logs.
         .inspect_err(|_| log.set_uncleanable())?;
         let Some(bytes) = bytes else { break };
         let wait = throttler.lock().charge(bytes, host::clock::monotonic());
@@ -160,9 +160,9 @@ mod tests {
         let start = host::clock::monotonic();
         let mut throttler = Throttler::new(1_000_000.0, start);
         assert_eq!(throttler.charge(500_000, start), 500);
-        assert_eq!(throttler.charge(500_000, start), 1000, "another task waits after the first");
+        assert_eq!(throttler.charge(500_000, start), 1000, "the waits of two tasks should add up");
         assert_eq!(throttler.charge(1000, start.plus_ms(600)), 401);
-        assert_eq!(throttler.charge(1000, start.plus_ms(60_000)), 1, "idle time is not saved up");
+        assert_eq!(throttler.charge(1000, start.plus_ms(60_000)), 1, "idle time should not earn credit");
         let mut free = Throttler::new(f64::MAX, start);
         assert_eq!(free.charge(u64::MAX, start), 0);
     }

@@ -34,7 +34,7 @@ impl Quotas {
         Self { is_enabled: AtomicBool::new(false), quotas: Mutex::new(ClientQuotas::new(window)) }
     }
 
-    /// Loads the quotas of one type from the metadata; `key` is its name, such as `producer_byte_rate`.
+    /// Loads the quotas of one type from the metadata; `key` names the type, such as `producer_byte_rate`.
     fn update(&self, image: &Image, key: &str) {
         let mut limits = Limits::default();
         for (entity, quotas) in &image.client_quotas {

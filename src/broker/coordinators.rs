@@ -1,9 +1,10 @@
 //! Coordinators: state machines that store their records in the partitions of an internal topic
 //! (`GroupCoordinatorService`, `CoordinatorRuntime`). This broker runs one for each partition that it leads.
 //!
-//! To add one, implement [`CoordinatorShard`] for its state machine. [`Coordinators::on_metadata`] starts and stops
-//! coordinators with the leadership of their partitions; [`Coordinators::of`] returns the one that is responsible for a
-//! group or transactional id, and [`Coordinator::send`] sends it a request.
+//! To add a kind of coordinator, implement [`CoordinatorShard`] for its state machine. [`Coordinators::on_metadata`]
+//! starts and stops coordinators as this broker gains and loses the leadership of their partitions;
+//! [`Coordinators::of`] returns the one that is responsible for a group or transactional id, and [`Coordinator::send`]
+//! sends it a request.
 
 mod backlog;
 mod coordinator;
@@ -86,8 +87,8 @@ impl<M: CoordinatorShard> Coordinators<M> {
     }
 
     /// Starts coordinators for partitions that this broker leads according to `image`, and stops those of other
-    /// partitions. `first` returns the events that a coordinator gets after it has loaded and before any request; it is
-    /// called only when loading ends, so that the events are up to date.
+    /// partitions. `first` returns the events that a coordinator gets after it has loaded and before any request.
+    /// `first` is called only when loading ends, so that the events are up to date.
     pub fn on_metadata(&self, node: &Node, image: &Image, first: impl Fn() -> Vec<M::Event> + Clone + Send + 'static) {
         let mut led = BTreeMap::new();
         let topic = image.topic(M::TOPIC);
@@ -209,8 +210,8 @@ pub fn coordinator_response<M: CoordinatorShard, T: Send + 'static>(
     }
 }
 
-/// Returns the partition that a group or a transactional id belongs to, among `count` partitions, by Java's hash of its
-/// name (`GroupCoordinatorService.partitionFor`).
+/// Maps a group id or transactional id to one of `count` partitions, using Java's `String.hashCode`
+/// (`GroupCoordinatorService.partitionFor`).
 fn partition_of(name: &str, count: usize) -> PartitionIndex {
     let add = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
     let hash = match name.is_ascii() {
@@ -222,8 +223,8 @@ fn partition_of(name: &str, count: usize) -> PartitionIndex {
     PartitionIndex(hash.checked_abs().unwrap_or(0) % count)
 }
 
-/// Returns the leader of the partition of an internal topic that a group id or transactional id maps to; `None` if
-/// there is no leader.
+/// Maps a group id or transactional id to a partition of an internal topic, and returns that partition's leader; `None`
+/// if there is no leader.
 pub fn leader_for(image: &Image, topic: &str, name: &str) -> Option<NodeId> {
     let topic = image.topic(topic)?;
     let leader = topic.partitions.get(&partition_of(name, topic.partitions.size()))?.leader;

@@ -1,5 +1,5 @@
-//! A purgatory for fetches that wait for `fetch.min.bytes` (`DelayedFetch`): parked once on all their partitions, never
-//! polling.
+//! A purgatory for fetches that wait for `fetch.min.bytes` (`DelayedFetch`). Each fetch is parked once on all its
+//! partitions, and never polls them.
 //!
 //! An append adds its bytes to each fetch that is parked on its partition, and wakes only those that have enough by
 //! then. So an append costs the same however many partitions a parked fetch has.
@@ -46,9 +46,9 @@ impl FetchIsolation {
 
 /// A parked fetch.
 ///
-/// For each read of its partitions call [`DelayedFetch::begin`], [`DelayedFetch::record_read`] for each partition, and
-/// [`DelayedFetch::set_missing`] if the response is not complete. [`DelayedFetch::wait_for`] repeats the read whenever
-/// there may be enough bytes.
+/// To read its partitions, first call [`DelayedFetch::begin`], then [`DelayedFetch::record_read`] for each partition,
+/// and finally [`DelayedFetch::set_missing`] if the response is not complete. [`DelayedFetch::wait_for`] repeats the
+/// read whenever there may be enough bytes.
 #[derive(Debug)]
 pub struct DelayedFetch {
     isolation: FetchIsolation,
@@ -160,7 +160,8 @@ pub struct DelayedFetches {
 }
 
 impl DelayedFetches {
-    /// Parks a fetch until it is dropped; `at` is this partition's index in the fetch. Read the partition afterwards.
+    /// Parks a fetch until it is dropped; `at` is this partition's index in the fetch. The caller must read the
+    /// partition after parking, so that no append is missed.
     pub fn park(&self, fetch: &Arc<DelayedFetch>, at: usize) {
         let mut parked = self.parked.lock();
         // Purge completed fetches only when the list is full, to amortize the cost.

@@ -16,7 +16,7 @@ use security::add_scram::NewUser;
 use storage::manager::{LogManager, LogManagerConfig};
 use storage::meta_properties::MetaProperties;
 
-/// Options of [`format()`], named as those of `kafka-storage format`.
+/// Options of [`format()`], named after those of `kafka-storage format`.
 #[derive(Clone, Debug, Default)]
 pub struct FormatOptions {
     /// This node is the only voter of a dynamic quorum.
@@ -97,7 +97,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
 }
 
 /// Waits for a directory failure that stops the node, and returns its reason: all log directories have failed, or the
-/// one with the metadata log (`LogManager.handleLogDirFailure`, `ReplicaManager.handleLogDirFailure`).
+/// one with the metadata log has failed (`LogManager.handleLogDirFailure`, `ReplicaManager.handleLogDirFailure`).
 pub async fn failed(config: &NodeConfig, logs: &LogManager) -> String {
     let all = async {
         let mut reason = "";
@@ -153,7 +153,7 @@ pub async fn quorum(
     Ok(Quorum::start(settings, logs.lock_of(&dir), controller, transport, |_| {}).await?.0)
 }
 
-/// Opens the metadata log of a broker that is not a controller, and starts to fetch it.
+/// Opens the metadata log of a broker that is not a controller, and starts to replicate the log from the quorum.
 pub async fn observer(config: &NodeConfig, logs: &LogManager, addresses: Arc<Addresses>) -> anyhow::Result<Observer> {
     let dir = absolute(&config.metadata_log_dir)?;
     let bytes = |value: i32| usize::try_from(value.max(1)).unwrap_or(1);

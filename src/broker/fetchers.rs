@@ -126,7 +126,7 @@ impl LeaderFetcher {
         }
     }
 
-    /// Truncates the partition's log if `step` says so and the partition still follows in `epoch`, and updates the
+    /// Truncates the partition's log if `step` says so and this broker is still a follower in `epoch`, and updates the
     /// fetch state.
     fn apply_step(&self, node: &Node, partition: &Partition, epoch: LeaderEpoch, step: FollowerStep) {
         let key = (partition.topic_id, partition.id.partition);

@@ -1,4 +1,4 @@
-//! Group coordinators on this broker: one state machine for each partition of the offsets topic that it leads
+//! Group coordinators: one state machine for each partition of the offsets topic that this broker leads
 //! (`GroupCoordinatorService`).
 
 mod cluster_view;
@@ -141,7 +141,7 @@ impl Node {
     }
 
     /// Adds the rebalance history of a group to the tagged fields of its description, if this broker coordinates it.
-    /// Names of topics that the client's `rights` do not allow it to describe are hidden.
+    /// Topic names are hidden unless the client's `rights` allow it to describe those topics.
     pub async fn add_history(&self, group: &str, rights: &Authorization, fields: &mut TaggedFields) {
         let response = group_result(self.send_to_group(group, Request::GroupHistory(group.to_owned()))).await;
         if let Ok(Response::GroupHistory(mut events)) = response {
@@ -166,8 +166,8 @@ fn deleted_topics(before: &Image, image: &Image, delta: &Delta) -> Vec<(TopicNam
     ids.filter_map(|id| before.topic_by_id(*id)).map(|topic| (topic.name.clone(), topic.id)).collect()
 }
 
-/// Returns the name of an assignor in `group.consumer.assignors`, which may be a Java class name. Unknown assignors
-/// were rejected when the configuration was validated.
+/// Returns the assignor name for an entry of `group.consumer.assignors`. The entry may be a Java class name. Unknown
+/// assignors were rejected when the configuration was validated.
 fn assignor(configured: &str) -> Option<String> {
     Assignor::configured(configured).map(|assignor| assignor.name().to_owned())
 }

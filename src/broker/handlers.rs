@@ -1,4 +1,4 @@
-//! Handlers of the broker's APIs, one file for each.
+//! Handlers of the broker's APIs, one file per API or family of APIs.
 
 mod acls;
 mod add_offsets_to_txn;

@@ -1,5 +1,5 @@
 //! Periodic tasks: retention, checkpoints, flushes, delayed deletions, expiry of offsets and transactional ids, and
-//! changed connection limits.
+//! updates of the connection limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,8 @@ impl Housekeeping {
     pub fn start(node: &Arc<Node>, limits: SharedLimits) -> Self {
         let (node, flushed, tasks) = (node.clone(), node.clone(), node.tasks.clone());
         let task = Worker::essential(&tasks, "housekeeping", |stop| async move {
-            // Runs concurrently, so that an unresponsive controller does not delay log maintenance.
+            // Directory assignment runs concurrently with the ticks below, so that an unresponsive controller does not
+            // delay log maintenance.
             let assigning = async {
                 loop {
                     host::task::sleep(TICK).await;
@@ -78,13 +79,13 @@ impl Housekeeping {
         Self([task, flushing])
     }
 
-    /// Stops the tasks after the work in progress.
+    /// Stops the tasks once the work in progress is done.
     pub async fn stop(self) {
         Worker::stop_all(self.0).await;
     }
 }
 
-/// Flushes rolled segments. Runs as a separate task, so that a slow flush does not delay checkpoints.
+/// Flushes sealed (rolled) segments. Runs as a separate task, so that a slow flush does not delay checkpoints.
 async fn flush(node: Arc<Node>, stop: StopSignal) {
     while stop.sleep(TICK).await {
         let flushing = node.clone();

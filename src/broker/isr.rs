@@ -1,5 +1,5 @@
-//! Sends ISR changes of the partitions led here to the controller (`AlterPartitionManager`). Changes that arrive while
-//! an AlterPartition request is in flight go together into the next one.
+//! Sends ISR changes to the controller for the partitions that this broker leads (`AlterPartitionManager`). Changes
+//! that arrive while an AlterPartition request is in flight go together into the next one.
 
 #[cfg(test)]
 mod tests;
@@ -74,7 +74,7 @@ impl Node {
         Ok(())
     }
 
-    /// Proposes to remove followers from the ISR that have not caught up for `replica.lag.time.max.ms`.
+    /// Proposes to remove from the ISR any follower that has not caught up within `replica.lag.time.max.ms`.
     fn shrink_isrs(&self) {
         for partition in self.partitions.all() {
             if let Some(change) = partition.on_tick() {
@@ -179,8 +179,8 @@ impl IsrManager {
         let (stop, mut stopped) = oneshot::channel();
         let (node, tasks) = (node.clone(), node.tasks.clone());
         let task = tasks.spawn("ISR changes", async move {
-            // Sending and shrinking run concurrently: neither a stream of ISR changes nor a controller that does not
-            // respond may keep a dead follower in the ISR.
+            // Sending and shrinking run concurrently, so that neither a stream of ISR changes nor an unresponsive
+            // controller delays the detection of a dead follower.
             let sending = async {
                 loop {
                     let pending = node.isr_changes.next().await;
@@ -196,7 +196,7 @@ impl IsrManager {
             };
             let shrinking = async {
                 loop {
-                    // Checks every half of `replica.lag.time.max.ms`, as Kafka does.
+                    // Checks twice per `replica.lag.time.max.ms`, as Kafka does.
                     let half = node.config().replication.lag_time_max_ms.unsigned_abs() / 2;
                     host::task::sleep(Duration::from_millis(half.max(1))).await;
                     node.shrink_isrs();

@@ -3,7 +3,7 @@
 //!
 //! 1. [`format()`] writes the directories' `meta.properties` before the first start, as `kafka-storage format` does.
 //! 2. [`Running::start`] binds listeners, opens directories and the metadata log, registers the broker, and returns
-//!    once clients are served.
+//!    once the node is serving clients.
 //! 3. [`Running::failed`] returns when the node cannot continue; the process should then exit.
 //! 4. [`Running::stop`] does a controlled shutdown.
 
@@ -83,8 +83,8 @@ use topic_settings::TopicSettings;
 /// Time limit for sending the last responses when the node stops.
 const GRACE: Duration = Duration::from_secs(3);
 
-/// A future of [`Running`]. It is boxed because the code of an async function is generated in each crate that polls it:
-/// otherwise the program and each test would compile the whole node again.
+/// A future returned by the methods of [`Running`]. It is boxed because the code of an async function is generated in
+/// each crate that polls it: otherwise the program and each test would compile the whole node again.
 pub type NodeFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A running node.
@@ -105,7 +105,7 @@ pub struct Running {
     console: metrics::Console,
 }
 
-/// Watches of the newest metadata image and of the quorum's status.
+/// Watch channels for the newest metadata image and the quorum's status.
 type MetadataWatch = (watch::Receiver<AppliedImage>, watch::Receiver<Status>);
 
 /// Source of the node's metadata.
@@ -147,7 +147,8 @@ impl Running {
     /// Starts a node: binds its listeners, opens directories, metadata and logs, then serves clients.
     ///
     /// # Errors
-    /// The configuration, a socket, a directory or the registration failed; the message is for the operator.
+    /// The configuration is invalid, a socket or directory cannot be opened, or the registration failed. The message is
+    /// meant for the operator.
     pub fn start(config: NodeConfig) -> NodeFuture<'static, anyhow::Result<Self>> {
         Box::pin(Self::start_node(config))
     }
@@ -290,7 +291,7 @@ impl Running {
         })
     }
 
-    /// Addresses of the broker's listeners; of the controller's, if the node is a controller only.
+    /// Addresses of the broker's listeners, or of the controller's listeners on a controller-only node.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
@@ -325,7 +326,7 @@ impl Running {
                 None => std::future::pending().await,
             }
         };
-        // Biased to report the root cause: a failed disk or a panic also stops the quorum.
+        // The branches are polled in order, to report the root cause: a failed disk or a panic also stops the quorum.
         tokio::select! {
             biased;
             reason = directories::failed(&self.config, &self.logs) => reason,
@@ -358,7 +359,8 @@ impl Running {
         if let Some(controller) = &self.controller {
             controller.registration.abort();
         }
-        // Keep the controller's listener open during this step: the other voters need it to elect another leader.
+        // Keep the controller's listener open during this step: the other voters need this node's vote to elect another
+        // leader.
         match &self.metadata {
             Metadata::Voter(quorum) => quorum.shutdown().await,
             Metadata::Observer(observer) => observer.shutdown().await,

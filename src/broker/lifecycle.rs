@@ -89,8 +89,8 @@ impl BrokerLifecycle {
         self.ready.load(Ordering::Acquire) && !self.stopping.load(Ordering::Acquire)
     }
 
-    /// Waits until a failed log directory could not be reported in time, and returns the reason to stop the node. The
-    /// partitions in that directory then get new leaders when the broker is fenced (KIP-858).
+    /// Completes only if a failed log directory cannot be reported to the controller in time. Returns the reason to
+    /// stop the node. The partitions in that directory then get new leaders when the broker is fenced (KIP-858).
     pub async fn failed(&self) -> String {
         let mut timed_out = self.report_timed_out.subscribe();
         let _ = timed_out.wait_for(|timed_out| *timed_out).await;
@@ -105,8 +105,8 @@ impl BrokerLifecycle {
         let _ = response.wait_for(|response| response.is_some_and(|response| !response.fenced)).await;
     }
 
-    /// Requests a controlled shutdown, and returns when other brokers lead this one's partitions. Gives up after 60 s,
-    /// or when the controller stops responding.
+    /// Requests a controlled shutdown, and returns when partition leadership has moved to other brokers. Gives up after
+    /// 60 s, or when the controller stops responding.
     pub async fn shut_down(&self) {
         self.stopping.store(true, Ordering::Release);
         let mut response = self.response.subscribe();
@@ -127,8 +127,8 @@ impl BrokerLifecycle {
     }
 
     /// Sends a heartbeat with the state that the broker requests, and records the controller's response. `report`
-    /// returns the rest of the request. Returns the time until the next heartbeat, which is `interval` unless the broker
-    /// waits for a change of its state.
+    /// returns the rest of the request. Returns the time until the next heartbeat, which is `interval` unless the
+    /// broker is waiting to be unfenced or to shut down.
     async fn heartbeat(
         &self,
         controller: &impl ControllerChannel<BrokerHeartbeatRequest>,
@@ -147,7 +147,7 @@ impl BrokerLifecycle {
         let response = controller.call(request).await?;
         match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => {}
-            error => bail!("the controller rejects this broker's heartbeat: {}", error.name()),
+            error => bail!("the controller rejected this broker's heartbeat: {}", error.name()),
         }
         let response = HeartbeatResponse { fenced: response.is_fenced, should_shut_down: response.should_shut_down };
         let _ = self.response.send_replace(Some(response));
@@ -176,11 +176,11 @@ impl HeartbeatSender {
                 let interval = Duration::from_millis(node.config().kraft.broker_heartbeat_interval_ms.max(1) as u64);
                 let heartbeat = node.lifecycle.heartbeat(&node.controllers, interval, || node.heartbeat_report());
                 let result = host::task::timeout(interval.max(Duration::from_secs(1)), heartbeat).await;
-                let result = result.unwrap_or_else(|_| Err(anyhow::anyhow!("the controller does not respond in time")));
+                let result = result.unwrap_or_else(|_| Err(anyhow::anyhow!("the controller did not respond in time")));
                 let next = match result {
                     Ok(next) => {
                         if has_warned {
-                            info!("the controller accepts heartbeats of this broker again");
+                            info!("the controller accepts heartbeats from this broker again");
                         }
                         has_warned = false;
                         (reported_offline, unreported_since) = (offline, None);
@@ -272,11 +272,11 @@ impl Node {
                 Ok(response) => {
                     match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
                         ErrorCode::None => break BrokerEpoch(response.broker_epoch),
-                        // Retried: the earlier incarnation is fenced soon, or another controller becomes active.
+                        // Retry: the earlier incarnation will soon be fenced, or another controller will take over.
                         error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
                             error.name().to_owned()
                         }
-                        error => bail!("the controller rejects the registration of this broker: {}", error.name()),
+                        error => bail!("the controller rejected the registration of this broker: {}", error.name()),
                     }
                 }
                 Err(error) => error.to_string(),
@@ -306,7 +306,7 @@ impl Node {
     /// Returns the part of a heartbeat that describes this broker: all but `want_fence` and `want_shut_down`.
     fn heartbeat_report(&self) -> BrokerHeartbeatRequest {
         let published = self.published();
-        // Controllers know the cordoned directories field only if `metadata.version` supports it.
+        // Controllers understand `cordoned_log_dirs` only if `metadata.version` supports it.
         let can_cordon = published.image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
         BrokerHeartbeatRequest {
             broker_id: self.id(),

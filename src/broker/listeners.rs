@@ -66,8 +66,9 @@ async fn bind_all(
     Ok(BoundListeners::bind(&specs, options, limits)?)
 }
 
-/// The address of a host that Java would bind: an IPv4 one if there is any, so that clients which resolve the same name
-/// reach the listener. For "all addresses" it is the IPv6 wildcard, which accepts both IPv4 and IPv6.
+/// Chooses among a host's addresses as Java does. IPv4 is preferred, so that clients which resolve the same name
+/// reach the listener. A wildcard address becomes the IPv6 wildcard if IPv6 is available, to accept both IPv4 and IPv6
+/// connections.
 fn java_address(addresses: &[SocketAddr]) -> Option<SocketAddr> {
     let address = host::net::preferred(addresses)?;
     let takes_both = address.ip().is_unspecified() && host::net::has_ipv6();

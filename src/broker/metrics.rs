@@ -56,7 +56,7 @@ pub struct BrokerMetrics {
     requests: RequestMetrics,
     /// The metrics that clients push.
     pub clients: ClientTelemetry,
-    /// True if the metrics of this node are served. Otherwise the times of requests are not measured.
+    /// True if the metrics of this node are served. Otherwise request latencies are not measured.
     are_served: AtomicBool,
 }
 
@@ -209,7 +209,7 @@ impl NodePages {
         written.await.unwrap_or_default()
     }
 
-    /// Starts a new quantile window and returns true if the current one is at least a minute old. Quantiles cover the
+    /// If the current quantile window is at least a minute old, starts a new one and returns true. Quantiles cover the
     /// last one to two minutes.
     fn starts_interval(&self) -> bool {
         let mut since = self.quantiles_since.lock();
@@ -226,7 +226,7 @@ impl Sources {
         self.images.borrow().image.acls.iter().any(|(acl, _)| acl.host != model::acl::WILDCARD)
     }
 
-    /// Returns the reason why this node is not ready, so that a rolling restart must wait; `None` if it is ready.
+    /// Returns why this node is not ready, or `None` if it is. A rolling restart must wait until the node is ready.
     fn missing(&self) -> Option<&'static str> {
         if self.status.borrow().leader.is_none() {
             return Some("there is no active controller");
@@ -241,8 +241,8 @@ impl Sources {
     }
 }
 
-/// Returns true if all replicas of a broker are in sync, except those of partitions without a leader, which have nothing
-/// to replicate from, and those that a reassignment is adding.
+/// Returns true if all replicas of a broker are in sync. Ignores replicas that have no leader to fetch from, and
+/// replicas that a reassignment is adding.
 fn is_in_sync(image: &Image, broker: NodeId) -> bool {
     image.topics().flat_map(|topic| topic.partitions.values()).all(|partition| {
         !partition.replicas.contains(&broker)

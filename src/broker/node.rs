@@ -157,7 +157,8 @@ impl Node {
             throttles: Throttles::new(&config),
             tokens: DelegationTokens::new(&config),
             json_web_keys: JsonWebKeys::default(),
-            // Validated at startup. Should it fail anyway, fall back to an authorizer that grants nothing by default.
+            // The authorizer's settings were validated at startup. If they are invalid anyway, fall back to an
+            // authorizer that grants nothing by default.
             authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
             quotas: QuotaManagers::new(&config, &published.image),
             groups,
@@ -218,7 +219,7 @@ impl Node {
         handle_own(self, &self.own_session, request).await
     }
 
-    /// Returns a pool of connections to other brokers. `name` becomes a part of their `client.id`.
+    /// Returns a pool of connections to other brokers. `name` becomes part of each connection's `client.id`.
     pub fn new_pool(&self, name: &str) -> Pool {
         Pool::new(format!("broker-{}-{name}", self.id()), self.channel.clone())
     }
@@ -309,7 +310,7 @@ impl Node {
     }
 
     /// Handles an error of a partition's log, and returns the error for clients. A failed disk takes the log directory
-    /// offline, damaged records affect this partition only (`ReplicaManager.readFromLog`).
+    /// offline. Damaged records affect this partition only (`ReplicaManager.readFromLog`).
     pub fn storage_failed(&self, at: &TopicPartition, error: &StorageError) -> ErrorCode {
         if let StorageError::Closed = error {
             return ErrorCode::NotLeaderOrFollower;

@@ -54,10 +54,11 @@ pub struct Partition {
     pub metrics: Arc<TopicMetrics>,
     /// Validation rules for record batches, from the topic's configuration.
     pub rules: ArcSwap<Rules>,
-    /// Held for reading during appends, so that none is in progress while the leadership or the log changes.
+    /// Held for reading during appends, so that none is in progress when the role changes or the log is replaced.
     role: RwLock<Role>,
     log: ArcSwap<Log>,
-    /// The future replica, if this one moves to another log directory. Changed only with `role` held for writing.
+    /// The future replica, while this replica is moving to another log directory. Changed only with `role` held for
+    /// writing.
     future: ArcSwapOption<FutureReplica>,
     brokers: Arc<Brokers>,
     leader_epoch: AtomicI32,
@@ -69,8 +70,8 @@ pub struct Partition {
 enum Role {
     Leader {
         leader: Mutex<Leader>,
-        /// Counts the times that this broker became leader of the partition. A term continues if this broker is elected
-        /// again, with a new leader epoch. Within one term the log is never truncated.
+        /// Counts the times that this broker became leader of the partition. Re-electing the current leader bumps the
+        /// leader epoch, but does not start a new term. Within one term the log is never truncated.
         leader_term: u64,
     },
     Follower {
@@ -126,7 +127,8 @@ impl Partition {
         self.log.load_full()
     }
 
-    /// Makes this broker the leader of the partition, or updates the ISR and replicas of its leadership (`makeLeader`).
+    /// Makes this broker the leader of the partition, or updates the ISR and replicas if it already leads
+    /// (`makeLeader`).
     ///
     /// # Errors
     /// The log is offline or closed, and cannot start the new leader epoch.
@@ -181,7 +183,7 @@ impl Partition {
     }
 
     /// Appends records of clients or coordinators as the leader (`Partition.appendRecordsToLeader`). With `acks_all`,
-    /// the ISR must have `min.insync.replicas` (`NotEnoughReplicasException`).
+    /// the ISR must have at least `min.insync.replicas` members (`NotEnoughReplicasException`).
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, also if `epoch` is given and differs from the current leader epoch; NOT_ENOUGH_REPLICAS;
@@ -231,8 +233,9 @@ impl Partition {
     /// controller if the follower may join the ISR.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH if the broker is not among the known replicas, and the errors of
-    /// [`Partition::check_epoch`]: the follower may have truncated its log since a fetch in another epoch.
+    /// NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH if the follower is not a known replica, and the errors of
+    /// [`Partition::check_epoch`]. A fetch from another epoch must not count, because the follower may have truncated
+    /// its log after sending it.
     pub fn on_follower_fetch(&self, fetch: FollowerFetch, claimed: i32) -> Result<Option<IsrChange>, ErrorCode> {
         let decide = |leader: &mut Leader, now| {
             self.check_epoch(claimed)?;
@@ -316,8 +319,8 @@ impl Partition {
         IsrConfig { min_insync, lag_max_ms }
     }
 
-    /// Runs a decision of the leader and applies its effects on the log. Returns the ISR change to propose, if any; the
-    /// outer `None` means that this broker is not the leader.
+    /// Calls `decide` on the leader state and applies the effects to the log. Returns the ISR change to propose, if
+    /// any; the outer `None` means that this broker is not the leader.
     fn decide(
         &self,
         decide: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,

@@ -39,7 +39,7 @@ impl Publisher {
                 let applying = node.clone();
                 let applied = host::task::blocking(move || applying.apply_newest_image(&newest)).await;
                 let is_complete = applied.unwrap_or_else(|error| {
-                    error!(%error, "new metadata could not be applied; it is retried");
+                    error!(%error, "new metadata could not be applied; retrying");
                     false
                 });
                 tokio::select! {
@@ -74,8 +74,8 @@ impl Node {
         !self.partitions.has_unopened()
     }
 
-    /// Applies the changes from the published image to `image`. When it returns, they are in effect on this broker, and
-    /// responses may report them.
+    /// Applies the changes from the published image to `image`. On return, the changes are in effect on this broker,
+    /// and responses may report them.
     pub fn apply_metadata(&self, image: Arc<Image>, offset: i64) {
         let before = self.published();
         let delta = Delta::between(&before.image, &image);

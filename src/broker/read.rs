@@ -57,7 +57,7 @@ pub struct FetchParams {
 /// The sender of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
-    /// A client, which sees committed records only.
+    /// A client, which sees only records below the high watermark.
     Consumer {
         /// True if the client can fetch from followers (KIP-392).
         from_followers: bool,
@@ -89,7 +89,7 @@ pub struct FetchResult {
 }
 
 impl FetchResult {
-    /// Returns true if the response is sent now, without waiting for more records.
+    /// Returns true if the response should be sent now, without waiting for more records.
     pub fn is_enough(&self, params: &FetchParams) -> bool {
         self.bytes >= params.min_bytes || self.urgent || params.max_wait_ms == 0 || self.partitions.is_empty()
     }
@@ -134,7 +134,7 @@ impl Node {
             }
         }
         let read = || {
-            // Parked first and read afterwards, so that no append is missed.
+            // The fetch is parked before this read, so that no append is missed.
             delayed.begin();
             let result = self.read(requested, params, Some(&delayed));
             if result.is_enough(params) {
@@ -215,7 +215,7 @@ struct ReadContext<'a> {
     delayed: Option<(&'a DelayedFetch, usize)>,
 }
 
-/// Returns true for errors that indicate a fault in this broker. The others are not counted as failed requests.
+/// Returns true for errors that count as failed fetch requests in the metrics.
 fn is_unexpected(error: &ErrorCode) -> bool {
     use ErrorCode as E;
     let expected = [

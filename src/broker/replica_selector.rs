@@ -36,7 +36,7 @@ pub struct ClientRack {
     listener: Arc<str>,
 }
 
-/// Selects replicas for consumers in one rack. Made once for a fetch, from the brokers that the consumer can reach.
+/// Selects replicas for consumers in one rack. It considers only the brokers that the consumer can reach.
 pub struct ReplicaSelector<'a> {
     rack: &'a str,
     racks: BTreeMap<NodeId, Option<String>>,

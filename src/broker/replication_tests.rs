@@ -90,7 +90,8 @@ impl Pair {
         Self::with(&[("min.insync.replicas", min_insync)], [&[], &[]]).await
     }
 
-    /// Creates a topic with these configurations; `extra` has settings for the leader and for the follower.
+    /// Starts both brokers and creates a topic with the configurations in `topic`; `extra` has settings for the leader
+    /// and for the follower.
     async fn with(topic: &[(&str, &str)], extra: [&[(&str, &str)]; 2]) -> Self {
         let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let (leader, follower) = (start(1, &dirs[0], extra[0]).await, start(2, &dirs[1], extra[1]).await);
@@ -105,7 +106,8 @@ impl Pair {
             log_dirs: node(&follower).logs.online_ids(),
             previous_epoch: BrokerEpoch(-1),
         };
-        // The follower runs a controller of its own. Wait for its registration, the last change to that metadata.
+        // The follower runs a controller of its own. Wait until that controller has registered: afterwards, only the
+        // test changes the follower's metadata.
         node(&follower).controllers.until_applied(|image| !image.controllers.is_empty()).await;
         let request = node(&follower).registration_request(leader.cluster_id(), registration);
         let registered = node(&leader).controllers.call(request).await.unwrap();
@@ -200,7 +202,7 @@ pub(crate) async fn send<R: Request>(address: SocketAddr, version: i16, request:
 pub(crate) async fn until(what: &str, is_so: impl Fn() -> bool) {
     let begun = host::clock::monotonic();
     while !is_so() {
-        assert!(begun.elapsed_ms() < 20_000, "not in 20 s: {what}");
+        assert!(begun.elapsed_ms() < 20_000, "timed out after 20 s waiting until {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
@@ -209,7 +211,7 @@ pub(crate) async fn until(what: &str, is_so: impl Fn() -> bool) {
 async fn a_follower_fetches_records_and_acks_all_waits_for_it() {
     let pair = Pair::start("2").await;
     assert_eq!(pair.produce(-1, 100).await, (ErrorCode::RequestTimedOut, 0), "the follower does not fetch yet");
-    assert_eq!(pair.produce(1, 100).await, (ErrorCode::None, 1), "the leader has it");
+    assert_eq!(pair.produce(1, 100).await, (ErrorCode::None, 1), "acks=1 should not wait for the follower");
     assert_eq!(pair.replica(&pair.leader).log().high_watermark(), Offset(0));
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 2));
@@ -239,7 +241,7 @@ async fn a_follower_that_stops_fetching_leaves_the_isr_and_rejoins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_isr_below_the_minimum_is_rejected_before_the_append() {
+async fn acks_all_is_rejected_before_the_append_when_under_min_isr() {
     let pair = Pair::start("2").await;
     until("the follower leaves the ISR", || pair.isr() == [1]).await;
     let end = pair.replica(&pair.leader).log().end_offset();

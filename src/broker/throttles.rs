@@ -54,7 +54,7 @@ impl Rate {
         self.0.lock().free_at(host::clock::uptime())
     }
 
-    /// Records bytes of throttled replicas.
+    /// Counts bytes that were copied for throttled replicas.
     pub fn record(&self, bytes: usize) {
         if bytes > 0 {
             self.0.lock().record(bytes, host::clock::uptime());

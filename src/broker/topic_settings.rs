@@ -27,7 +27,7 @@ impl TopicSettings {
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
         let own = settings(image, &ConfigResource::topic(topic));
         let config = TopicConfig::new(node, &own).or_else(|error| {
-            // Ottla's controller rejects such values, but a newer Kafka controller may have accepted them.
+            // Ottla's controller rejects invalid values, but a newer Kafka controller may have accepted them.
             tracing::warn!(topic, %error, "the topic's configuration is invalid; the broker's defaults apply");
             TopicConfig::new(node, &Settings::new())
         });

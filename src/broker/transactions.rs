@@ -98,7 +98,7 @@ fn settings(config: &NodeConfig, image: &Image) -> Settings {
     }
 }
 
-/// Translates PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for clients that predate it.
+/// Translates PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for clients that predate PRODUCER_FENCED.
 pub fn client_error(context: &Context, error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::ProducerFenced if !context.knows_producer_fenced() => ErrorCode::InvalidProducerEpoch,

@@ -1,8 +1,8 @@
 //! Verification of transactions before the first append to a partition (KIP-890,
 //! `ReplicaManager.maybeSendPartitionsToTransactionCoordinator`).
 //!
-//! Clients of transaction version 1 add partitions to their transactions themselves, and the leader only verifies this
-//! with the transaction coordinator. For clients of version 2 the leader adds the partition.
+//! With transaction version 1, clients add partitions to their transactions themselves, and the leader only verifies
+//! this with the transaction coordinator. With transaction version 2, the leader adds the partition.
 
 mod add_partitions_to_txn_manager;
 
@@ -28,8 +28,8 @@ pub struct TransactionalAppend {
 pub type VerificationResults = Vec<Result<TransactionCheck, ErrorCode>>;
 
 impl Node {
-    /// Verifies that the partitions belong to the producer's open transaction, or adds them, as the client's version
-    /// requires. Asks the coordinator only about partitions on which the transaction is not open yet.
+    /// Verifies that the partitions belong to the producer's open transaction, or adds them, depending on the request
+    /// version. Asks the coordinator only about partitions on which the transaction is not open yet.
     pub async fn verify_transaction(&self, context: &Context, append: &TransactionalAppend) -> VerificationResults {
         let adds_partitions = context.lets_leaders_add_partitions();
         if !adds_partitions && !self.config().transactions.partition_verification_enable {

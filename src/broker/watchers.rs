@@ -1,5 +1,6 @@
-//! A purgatory for produce and DeleteRecords requests, coordinators and log directory moves: parked on a partition,
-//! woken when it changes, never polling (`DelayedOperationPurgatory`). Fetches have their own: see `delayed_fetch`.
+//! A purgatory for produce and DeleteRecords requests, coordinators and log directory moves
+//! (`DelayedOperationPurgatory`). Instead of polling, an operation parks on a partition and is woken when the partition
+//! changes. Fetches have their own purgatory: see `delayed_fetch`.
 
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::sync::{Arc, Weak};
@@ -16,7 +17,8 @@ pub struct Watchers {
 }
 
 impl Watchers {
-    /// Parks `waiter` until it is dropped; each [`Watchers::wake`] notifies it. Check the awaited condition afterwards.
+    /// Parks `waiter` until it is dropped; each [`Watchers::wake`] notifies it. Check the awaited condition after
+    /// parking, so that no change is missed.
     pub fn park(&self, waiter: &Arc<Notify>) {
         let mut parked = self.parked.lock();
         // Purge dropped waiters only when the list is full, to amortize the cost.

@@ -16,7 +16,7 @@ pub struct Args {
     /// Overrides a configuration key, as `key=value`; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub overrides: Vec<String>,
-    /// Serves metrics and health checks over HTTP on this address, or on 127.0.0.1:9404.
+    /// Serves metrics and health checks over HTTP on this address (127.0.0.1:9404 if none is given).
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "9404")]
     pub metrics: Option<String>,
     /// Serves the web console, on the same address as the metrics.
@@ -65,7 +65,7 @@ pub struct Serve {
     /// Overrides a key of the file, as `key=value`; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub overrides: Vec<String>,
-    /// Serves metrics and health checks over HTTP on this address, or on 127.0.0.1:9404.
+    /// Serves metrics and health checks over HTTP on this address (127.0.0.1:9404 if none is given).
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "9404")]
     pub metrics: Option<String>,
     /// Serves the web console, on the same address as the metrics.
@@ -151,10 +151,10 @@ pub struct Topics {
     /// A configuration of a new topic; may be repeated.
     #[arg(long, value_name = "KEY=VALUE")]
     pub config: Vec<String>,
-    /// Succeeds if the new topic exists already.
+    /// Does not fail if the topic to create already exists.
     #[arg(long)]
     pub if_not_exists: bool,
-    /// Succeeds if the topic does not exist.
+    /// Does not fail if the topic does not exist.
     #[arg(long)]
     pub if_exists: bool,
 }

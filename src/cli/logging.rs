@@ -18,7 +18,7 @@ pub fn start(format: LogFormat) {
     let levels = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
     let levels: Option<Targets> = levels.and_then(|text| text.parse().ok());
     let levels = levels.or_else(|| LEVELS.parse().ok()).unwrap_or_default();
-    // No colour codes in files and for log collectors (https://no-color.org).
+    // Use colours only on a terminal, and only if NO_COLOR is unset or empty (https://no-color.org).
     let has_colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
     let lines = fmt::layer().with_writer(std::io::stderr);
     let lines = match format {

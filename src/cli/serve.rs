@@ -16,7 +16,8 @@ pub fn serve(file: Option<&Path>, overrides: &[String]) -> Result<(), Failure> {
     run(read(file, overrides)?, || {})
 }
 
-/// Runs the node until SIGTERM or Ctrl-C, then stops it cleanly. `on_ready` is called once it serves clients.
+/// Runs the node until SIGTERM or Ctrl-C, then stops it cleanly. `on_ready` is called when the node is ready for
+/// clients.
 pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
     let started = host::clock::monotonic();
     for (key, hint) in config.unknown_keys() {

@@ -14,7 +14,8 @@ use wire::client::{ClientRequest, decode_response, encode_request};
 use crate::token_login::TokenLogin;
 use crate::{RequestSender, ResponseReceiver};
 
-/// Percentage of the session lifetime after which this node re-authenticates: the lower bound in Kafka's clients.
+/// Percentage of the session lifetime after which this node re-authenticates. Kafka's clients choose a random value
+/// from 85 to 95.
 const REAUTHENTICATION_PERCENT: u64 = 85;
 
 /// The credentials that this node authenticates with.
@@ -41,15 +42,15 @@ impl fmt::Debug for Login {
     }
 }
 
-/// The exchange of one authentication.
+/// The client's state during one SASL exchange.
 enum Exchange {
     Pure(SaslClient),
     Kerberos(kerberos::SaslClient),
 }
 
 impl Login {
-    /// Authenticates to the node `host` on a connection without a request in flight. Returns when to re-authenticate,
-    /// or `None` if the session never expires (KIP-368).
+    /// Authenticates to the node `host` on a connection with no request in flight. Returns the time at which to
+    /// re-authenticate, or `None` if the session never expires (KIP-368).
     ///
     /// # Errors
     /// The connection broke, this node cannot obtain a token or ticket, or the other node rejects the login; the

@@ -37,8 +37,8 @@ pub(crate) enum WriteHalf {
 }
 
 impl ChannelBuilder {
-    /// Performs the handshake and the authentication on a new connection. Returns its two directions, and when to
-    /// authenticate again, if ever (KIP-368).
+    /// Performs the TLS handshake and SASL authentication on a new connection, if configured. Returns the two halves of
+    /// the connection, and the time at which to re-authenticate, if any (KIP-368).
     pub(crate) async fn build(
         &self,
         stream: Stream,

@@ -11,7 +11,7 @@ use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login};
 
 /// A connection to another node. After an error it is unusable and must be replaced. However, a call that reaches its
-/// deadline or is cancelled while waiting for its response leaves it usable: the late response is skipped.
+/// deadline or is cancelled while waiting for its response leaves the connection usable: the late response is skipped.
 #[derive(Debug)]
 pub struct Connection {
     requests: RequestSender,
@@ -87,8 +87,8 @@ impl Connection {
         host::task::timeout_at(deadline, call).await.map_err(|_| io::ErrorKind::TimedOut)?
     }
 
-    /// Sends a request and returns its response, as [`Connection::call`], but fails when no byte arrives for
-    /// `idle_timeout`. A long response on a slow link may take any time, as long as bytes keep arriving.
+    /// Sends a request and returns its response, like [`Connection::call`], but fails when no byte arrives for
+    /// `idle_timeout`. A large response on a slow link may take arbitrarily long, provided that bytes keep arriving.
     ///
     /// # Errors
     /// The connection broke, the response is invalid, or no byte arrived for `idle_timeout`.
@@ -133,7 +133,7 @@ impl Connection {
         if self.is_broken {
             return Err(io::Error::new(io::ErrorKind::BrokenPipe, "an earlier request has failed"));
         }
-        // Remains set if the caller cancels while a part of the frame is written.
+        // Remains set if the caller cancels before the whole frame has been written.
         self.is_broken = true;
         if let Some((login, at)) = self.reauthentication.as_mut().filter(|(_, at)| monotonic() >= *at)
             && self.expected == 0

@@ -1,4 +1,4 @@
-//! The two directions of a connection, as frames with a length prefix.
+//! The two halves of a connection, which send and receive length-prefixed frames.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use telemetry::ChannelMetrics;
 use crate::ChannelBuilder;
 use crate::channel::{ReadHalf, WriteHalf};
 
-/// Initial buffer of a response. It grows as bytes arrive: an announced length reserves nothing.
+/// The most that is reserved for a response up front, whatever its length prefix says. The buffer grows as bytes
+/// arrive.
 const INITIAL_BUFFER: usize = 64 << 10;
 /// Length prefix of each response, in bytes.
 const PREFIX: usize = 4;
@@ -33,8 +34,8 @@ pub struct ResponseReceiver {
     pub(crate) metrics: Option<Arc<ChannelMetrics>>,
 }
 
-/// Connects to the first address of the host that accepts, with the encryption and authentication of `channel`.
-/// `receive_buffer_bytes` of -1 keeps the operating system's default.
+/// Tries the host's addresses in turn until one accepts the connection, then applies the encryption and authentication
+/// of `channel`. `receive_buffer_bytes` of -1 keeps the operating system's default.
 ///
 /// # Errors
 /// Every address refused the connection, or none accepted it before the deadline; the message names the address. Also
@@ -84,7 +85,7 @@ impl RequestSender {
         Self { write: WriteHalf::Plaintext(write), metrics: None }
     }
 
-    /// Sends a frame. Has no timeout. A cancelled call may have sent a part of it.
+    /// Sends a frame. Has no timeout. A cancelled call may have sent part of the frame.
     ///
     /// # Errors
     /// The connection broke.
@@ -112,7 +113,7 @@ impl ResponseReceiver {
         self.read(None).await
     }
 
-    /// Returns the next response, as [`ResponseReceiver::next`], but fails when no byte arrives for `idle_timeout`.
+    /// Returns the next response, like [`ResponseReceiver::next`], but fails when no byte arrives for `idle_timeout`.
     pub(crate) async fn read(&mut self, idle_timeout: Option<Duration>) -> io::Result<Bytes> {
         self.fill(PREFIX, idle_timeout).await?;
         let length = self.response.first_chunk().map_or(0, |length| i32::from_be_bytes(*length));

@@ -1,11 +1,11 @@
-//! Connections to other nodes, as Kafka's `NetworkClient`: requests out, responses in.
+//! Connections to other nodes, for sending requests and receiving responses (`NetworkClient`).
 //!
 //! - [`Pool::call`] sends a request to a node, over an idle connection or a new one.
 //! - [`Connection`] has one request in flight: [`Connection::connect`], then [`Connection::call`]. A request is sent in
 //!   the newest version that every Apache Kafka 4.x supports, without an extra round trip. For other peers, call
 //!   [`Connection::negotiate`] first: requests are then sent in the newest version that both sides support.
 //! - A [`ChannelBuilder`] encrypts each new connection and logs in, as the listener of the other node demands.
-//! - [`connect`] returns the two directions of a connection as frames, to send requests before earlier responses have
+//! - [`connect`] returns the two halves of a connection, so that requests can be sent before earlier responses have
 //!   arrived.
 
 mod authentication;

@@ -123,19 +123,19 @@ mod tests {
             let issued_at = Timestamp(host::clock::now().0 + seconds * 1_000);
             UnsecuredTokens::new(&options.into()).unwrap().token(issued_at)
         };
-        assert!(login.token().await.is_err(), "no file");
+        assert!(login.token().await.is_err(), "a missing token file should be an error");
         std::fs::write(&path, token(-4_000)).unwrap();
-        assert!(login.token().await.is_err(), "an old token");
+        assert!(login.token().await.is_err(), "an expired token should be rejected");
         let (first, second) = (token(0), token(10));
         std::fs::write(&path, format!("{first}\n")).unwrap();
         assert_eq!(login.token().await.unwrap(), first);
         std::fs::write(&path, &second).unwrap();
-        assert_eq!(login.token().await.unwrap(), first, "the refresh has only begun");
+        assert_eq!(login.token().await.unwrap(), first, "the cached token should be used during the refresh");
         drop(login.refreshing.lock().await);
         std::fs::remove_file(&path).unwrap();
-        assert_eq!(login.token().await.unwrap(), second, "these rules replace it each time");
+        assert_eq!(login.token().await.unwrap(), second, "the refresh should have replaced the token");
         drop(login.refreshing.lock().await);
-        assert_eq!(login.token().await.unwrap(), second, "it is still valid");
+        assert_eq!(login.token().await.unwrap(), second, "a failed refresh should keep the valid token");
     }
 
     #[tokio::test]

@@ -32,7 +32,8 @@ pub fn container_settings(
     let mut settings: Settings = parse_properties(mounted)?.into_iter().collect();
     for (name, value) in variables {
         if let Some(key) = key_of(&name) {
-            // Parse as a properties file, with escapes and line breaks: Kafka's image writes the variables to one.
+            // Parse as a properties file, with escapes and line breaks: Kafka's image writes the variables to such a
+            // file.
             settings.extend(parse_properties(&format!("{key}={value}"))?);
         }
     }

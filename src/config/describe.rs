@@ -270,7 +270,7 @@ fn broker_entry(node: &NodeConfig, name: &str, value: Option<String>, all: bool)
     }
 }
 
-/// Describes this node: first all settings that are not documented keys, as written, then every documented key with its
+/// Describes this node: first the raw values of all undocumented keys that are set, then every documented key with its
 /// typed value.
 fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
     let raw = node.settings();
@@ -311,7 +311,7 @@ pub(crate) fn resolve_group(node: &NodeConfig, overrides: &Settings) -> Result<R
     Ok(resolved)
 }
 
-/// Returns whether IncrementalAlterConfigs supports APPEND and SUBTRACT for this key: only lists do
+/// Returns whether the key is a list, to which IncrementalAlterConfigs can apply APPEND and SUBTRACT
 /// (`KafkaConfigSchema.isSplittable`).
 pub fn is_list(scope: Scope, name: &str) -> bool {
     let is_dynamic_only = scope == Scope::Broker && dynamic_only().any(|key| key.name == name);

@@ -21,7 +21,7 @@ pub enum ConfigError {
         /// The missing key.
         key: &'static str,
     },
-    /// Two or more values contradict each other.
+    /// Any other broken rule, such as values that contradict each other.
     #[error("{0}")]
     Rule(String),
     /// As [`Self::Rule`], but Kafka's message has the prefix of Scala's `require`.

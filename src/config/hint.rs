@@ -82,7 +82,7 @@ mod tests {
         assert_eq!(hint("group.consumer.assignor.offload.enable"), Hint::Newer);
         assert_eq!(hint("log.dris"), Hint::Similar("log.dirs"));
         assert_eq!(hint("my.plugin.setting"), Hint::None);
-        // A key that is supported must be removed from the list.
+        // Once a key is supported, it must be removed from `NEWER`.
         assert_eq!(NEWER.iter().find(|name| crate::key(Scope::Broker, name).is_some()), None);
     }
 

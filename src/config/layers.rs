@@ -121,7 +121,8 @@ static DYNAMIC_SECURITY: &[&str] = &[
 
 static CLUSTER_LEVEL_LISTENER: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
-/// Validates one dynamic value by the type and validator of its key. Names that are not dynamic keys are accepted.
+/// Validates one dynamic value by the type and validator of its key. Unknown keys, and read-only keys without a
+/// listener prefix, pass unchecked.
 pub(crate) fn check_dynamic_value(name: &str, value: &str) -> Result<(), ConfigError> {
     match listener_key(name).or_else(|| key(Scope::Broker, name).filter(|key| !key.is_read_only())) {
         Some(key) => key.parse(value).and_then(|_| check_class(name, value)),

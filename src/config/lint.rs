@@ -9,7 +9,7 @@ use crate::{ConfigError, Environment, Hint, NodeConfig, Scope, Settings, key, re
 /// The kind of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FindingKind {
-    /// The node does not start with this setting.
+    /// This setting prevents the node from starting.
     Invalid,
     /// No such key exists.
     Unknown,

@@ -45,9 +45,9 @@ pub struct NodeConfig {
     pub is_controller: bool,
     /// Bound and advertised listeners.
     pub listeners: Listeners,
-    /// `log.dirs`, or `log.dir` if that is not set; never empty.
+    /// `log.dirs`, falling back to `log.dir`; never empty.
     pub log_dirs: Vec<String>,
-    /// `metadata.log.dir`, or the first log directory if that is not set.
+    /// `metadata.log.dir`, falling back to the first log directory.
     pub metadata_log_dir: String,
     /// `cordoned.log.dirs`: directories that get no new replicas. `*` is replaced by all log directories.
     pub cordoned_log_dirs: Vec<String>,
@@ -64,8 +64,9 @@ pub struct NodeConfig {
     pub schema_registry_url: Option<String>,
     /// `ottla.metrics.naming`: the metric naming scheme.
     pub metrics_naming: Option<String>,
-    /// `max.decompressed.message.bytes`, the size limit of a decompressed record. Apache Kafka 4.3.2 and later have the
-    /// key; it is not in the table, which has the keys of 4.3.1. In Ottla it is static and applies to all topics.
+    /// `max.decompressed.message.bytes`, the size limit of a decompressed record. Apache Kafka 4.3.2 and later have
+    /// this key. The `table` module follows 4.3.1, so the key is not declared there. In Ottla it is static and applies
+    /// to all topics.
     pub max_decompressed_message_bytes: i32,
     /// `max.connections.per.ip.overrides`.
     pub max_connections_per_ip_overrides: BTreeMap<String, i32>,

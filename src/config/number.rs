@@ -1,7 +1,8 @@
-//! Parses and formats numbers as Java does. Kafka's tools print them, and tests compare them as text.
+//! Parses and formats numbers as Java does. The exact format matters: Kafka's tools print config values, and tests
+//! compare them as text.
 
-/// Formats a number as `Double.toString`: always with a decimal point, in scientific notation below 1e-3 and from 1e7
-/// on.
+/// Formats a number as `Double.toString` does: always with a decimal point, in scientific notation below 1e-3 and from
+/// 1e7 on.
 pub fn java_double(n: f64) -> String {
     if n.is_nan() {
         return "NaN".into();
@@ -26,7 +27,7 @@ pub fn plain(n: f64) -> String {
     if n.fract() == 0.0 { format!("{n:.0}") } else { java_double(n) }
 }
 
-/// Parses a number in decimal notation as `Double.parseDouble`.
+/// Parses a number in decimal notation as `Double.parseDouble` does.
 pub fn parse_double(text: &str) -> Option<f64> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     if unsigned == "NaN" {

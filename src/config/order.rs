@@ -1,13 +1,14 @@
 //! The iteration order of Java's and Scala's hash maps. Kafka returns the configs of DescribeConfigs in this order.
 
-/// Returns `String.hashCode`, spread as by `HashMap.hash` and Scala's `improveHash`.
+/// Returns `String.hashCode`, with the high bits mixed into the low bits as in `HashMap.hash` and Scala's
+/// `improveHash`.
 fn hash(name: &str) -> u32 {
     let hash = name.encode_utf16().fold(0u32, |h, unit| h.wrapping_mul(31).wrapping_add(unit.into()));
     hash ^ (hash >> 16)
 }
 
-/// Sorts items in the iteration order of a `java.util.HashMap` with `buckets`, into which they were inserted in the
-/// given order.
+/// Sorts items in the iteration order of a `java.util.HashMap` with the given number of buckets. Items in the same
+/// bucket keep their order.
 fn sort_by_bucket<T>(items: &mut [T], buckets: usize, name: impl Fn(&T) -> &str) {
     let mask = u32::try_from(buckets).unwrap_or(u32::MAX).wrapping_sub(1);
     items.sort_by_key(|item| hash(name(item)) & mask);

@@ -2,9 +2,9 @@
 
 use crate::Settings;
 
-/// Returns the settings of a single-node cluster, which `ottla` runs without a file: broker and controller in one
-/// process, listeners on 127.0.0.1 only, data in `./ottla-data`, replication factor 1. The other values are those of
-/// Kafka's quickstart.
+/// Returns the settings of a single-node cluster, which `ottla` uses if it is given no configuration file: broker and
+/// controller in one process, listeners on 127.0.0.1 only, data in `./ottla-data`, replication factor 1. The other
+/// values are those of Kafka's quickstart.
 pub fn single_node() -> Settings {
     of_one_node([
         ("listeners", "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093"),

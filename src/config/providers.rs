@@ -50,11 +50,11 @@ pub fn resolve_providers(settings: &mut Settings, environment: &dyn Environment)
     Ok(())
 }
 
-/// Replaces the variables in dynamic broker configs, with the providers of the node's file. Removes the configs that
-/// cannot be resolved, and returns an error for each.
+/// Replaces the variables in dynamic broker configs, using the providers declared in `server.properties`. Removes the
+/// configs that cannot be resolved, and returns an error for each.
 ///
-/// Only sensitive keys may contain variables. The values of other keys appear in responses and error messages, which
-/// would let a client read the broker's files and environment.
+/// Only sensitive keys may contain variables. The values of other keys appear in responses and error messages, so
+/// variables in them would let a client read the broker's files and environment.
 pub fn resolve_dynamic(node: &NodeConfig, settings: &mut Settings, environment: &dyn Environment) -> Vec<ConfigError> {
     // The declarations were validated when the file was read.
     let providers = providers(&node.layers.file).unwrap_or_default();

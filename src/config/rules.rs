@@ -24,7 +24,8 @@ pub(crate) fn check(node: &NodeConfig) -> Result<(), ConfigError> {
     r.raw.iter().try_for_each(|(name, value)| check_class(name, value))
 }
 
-/// Rejects Java classes that restrict what clients may do: ignoring them would silently lift the restrictions.
+/// Rejects Java classes that restrict what clients may do. They cannot be loaded, and ignoring them would silently lift
+/// the restrictions.
 pub(crate) fn check_class(name: &str, value: &str) -> Result<(), ConfigError> {
     const KEYS: [&str; 3] =
         ["create.topic.policy.class.name", "alter.config.policy.class.name", "principal.builder.class"];

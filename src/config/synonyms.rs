@@ -63,8 +63,8 @@ static FAMILIES: &[&[&str]] = &[
     &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
 ];
 
-/// Returns the broker keys that are the default of a topic key, by priority, each with the factor from its unit to the
-/// topic key's.
+/// Returns the broker keys that are the default of a topic key, by priority, each with the factor that converts its
+/// unit to the topic key's.
 pub fn topic_synonyms(topic_key: &str) -> &'static [(&'static str, i64)] {
     TOPIC.iter().find(|(name, _)| *name == topic_key).map_or(&[], |(_, synonyms)| synonyms)
 }

@@ -70,7 +70,7 @@ pub fn keys(scope: Scope) -> impl Iterator<Item = &'static Key> {
     tables.iter().flat_map(|rows| rows.iter())
 }
 
-/// Returns the broker keys that only AlterConfigs can set, not a file: replication throttles (KIP-73).
+/// Returns the broker keys that can only be set dynamically: replication throttles (KIP-73).
 pub fn dynamic_only() -> impl Iterator<Item = &'static Key> {
     quotas::BROKER_DYNAMIC.iter()
 }

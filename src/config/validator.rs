@@ -28,7 +28,7 @@ pub enum Validator {
     NonEmpty,
     /// Any string, but not null.
     NonNull,
-    /// `-1` or a level of gzip (1 to 9).
+    /// `-1` or a gzip compression level (1 to 9).
     GzipLevel,
     /// `id@host:port` entries.
     QuorumVoters,
@@ -129,7 +129,7 @@ impl Validator {
     }
 }
 
-/// Writes the valid values as Kafka's documentation does; `-` if all are valid.
+/// Describes the valid values as Kafka's documentation does; `-` if any value is valid.
 impl std::fmt::Display for Validator {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let names = |of: &[&str]| format!("[{}]", of.join(", "));
@@ -200,8 +200,8 @@ fn is_duration(text: &str) -> bool {
     units(days, "D") && units(time, "HMS") && !(days.is_empty() && time.is_empty())
 }
 
-/// Returns whether the string is a sequence of numbers with units. Each unit of `order` may occur once, in this order.
-/// Only seconds may have a fraction.
+/// Returns whether the string is a sequence of numbers with units. Each unit of `order` may occur at most once, in the
+/// order given. Only seconds may have a fraction.
 fn units(mut text: &str, order: &str) -> bool {
     let mut left = order;
     while !text.is_empty() {

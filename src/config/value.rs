@@ -82,7 +82,7 @@ impl Key {
     }
 }
 
-/// Trims as `String.trim`: removes all characters up to U+0020 at both ends.
+/// Trims like Java's `String.trim`: removes leading and trailing characters whose code point is at most U+0020.
 pub(crate) fn trim(text: &str) -> &str {
     text.trim_matches(|c: char| c <= ' ')
 }
@@ -104,7 +104,7 @@ impl Value {
         }
     }
 
-    /// Returns the number of a SHORT, INT or LONG.
+    /// Returns the value of a SHORT, INT or LONG.
     pub fn as_i64(&self) -> Option<i64> {
         match self {
             Self::Whole(n) => Some(*n),
@@ -112,7 +112,7 @@ impl Value {
         }
     }
 
-    /// Returns the number of any numeric type.
+    /// Returns the value of a SHORT, INT, LONG or DOUBLE.
     pub fn as_f64(&self) -> Option<f64> {
         match self {
             Self::Whole(n) => Some(*n as f64),
@@ -152,7 +152,7 @@ impl std::fmt::Display for Value {
     }
 }
 
-/// A Rust type of a field in a typed configuration.
+/// A Rust type that a [`Value`] can be converted to, for the fields of a typed configuration.
 pub(crate) trait FromValue: Sized {
     /// Converts the value; `None` on a type mismatch.
     fn from_value(value: Option<&Value>) -> Option<Self>;

@@ -8,7 +8,7 @@ use crate::Failure;
 use crate::actions::field;
 use crate::layout::{self, Column, link};
 
-/// The operations that clients need, and "All".
+/// The ACL operations that the form offers: those that clients need, and "All".
 const OPERATIONS: [&str; 9] =
     ["Read", "Write", "Create", "Delete", "Alter", "Describe", "DescribeConfigs", "AlterConfigs", "All"];
 

@@ -1,4 +1,4 @@
-//! Admin actions. Each is an `ottla` command: its page first shows a dry run, and then runs the command.
+//! Admin actions. Each is an `ottla` command: its page shows a dry run, and runs the command once the user confirms.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, ToolError};
@@ -18,7 +18,7 @@ pub fn is_at(path: &str) -> bool {
 /// An admin action, and the form that configures it.
 struct Action {
     title: String,
-    /// The section of the console.
+    /// The section to highlight in the navigation.
     section: &'static str,
     /// The URL of the "back" link: the page of the affected resource.
     back: String,
@@ -30,7 +30,7 @@ struct Action {
 
 /// A command of `ottla`.
 struct Command {
-    /// The subject and the command, such as `group seek`.
+    /// The two words that name the command, such as `group seek`.
     name: [&'static str; 2],
     options: Vec<String>,
     /// The positional arguments.
@@ -159,7 +159,7 @@ fn seek(request: &Request) -> Result<Action, Failure> {
         Some("time") => Some(command.option("to-datetime", value)),
         Some("offset") => Some(command.option("to-offset", value)),
         Some("shift") => Some(command.option("shift-by", value)),
-        Some(other) => return Err(Failure::NotFound(format!("offsets cannot move to {other}"))),
+        Some(other) => return Err(Failure::NotFound(format!("unknown offset reset target: {other}"))),
     };
     let command = command.map(|command| command.argument(group));
     let command = match request.parameter("topic") {

@@ -5,7 +5,7 @@ use tools::queries::{self, Cluster, DescribedGroup, DescribedTopic, GroupEvent, 
 
 use crate::layout::{self, Column};
 
-/// Returns the section of a group's page with its latest events, the newest first.
+/// Renders the page section that lists a group's latest rebalance events, newest first.
 pub async fn rebalances(cluster: &mut Cluster, group: &DescribedGroup) -> Markup {
     let events = queries::group_events(cluster, group).await;
     html! {

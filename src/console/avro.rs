@@ -42,7 +42,7 @@ impl Schema {
     }
 }
 
-/// Returns the full name of a type, which may be relative to a namespace.
+/// Returns the full name of a type. A `name` without a dot is relative to `namespace`.
 fn full_name(name: &str, namespace: &str) -> String {
     if name.contains('.') || namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") }
 }
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_decoded_with_all_types() {
+    fn a_record_with_nested_and_named_types_is_decoded() {
         let schema = r#"{"type": "record", "name": "Order", "namespace": "shop", "fields": [
             {"name": "id", "type": "long"},
             {"name": "note", "type": ["null", "string"]},
@@ -214,7 +214,7 @@ mod tests {
             "tags": {"a": true}, "next": null}});
         assert_eq!(decoded, expected);
         for end in 0..bytes.len() {
-            assert_eq!(schema.decode(&bytes[..end]), None, "{end} bytes");
+            assert_eq!(schema.decode(&bytes[..end]), None, "a value truncated to {end} bytes should not decode");
         }
     }
 

@@ -12,7 +12,7 @@ use web::Request;
 use crate::Failure;
 use crate::layout::{self, Column, link};
 
-/// Returns the latest changes of the cluster, the latest first.
+/// A callback that returns the recent changes in the cluster, newest first.
 pub type Changes = Arc<dyn Fn() -> Vec<Arc<Change>> + Send + Sync>;
 
 /// The number of partitions shown per change before the rest are collapsed.
@@ -36,8 +36,8 @@ pub async fn list(request: &Request, mut cluster: Cluster, changes: Option<&Chan
         (filter)
         (table(&shown))
         p.quiet {
-            "Large changes list only their first partitions. These are the latest changes since the snapshot "
-            "of the metadata that this broker loaded at its start, at most 2,000."
+            "Large changes list only their first partitions. The history starts at the metadata snapshot "
+            "that this broker loaded at startup, and keeps the latest 2,000 changes."
         }
     };
     Ok(layout::page("Changes", "Replication", &content))
@@ -83,7 +83,8 @@ pub fn table(changes: &[VisibleChange]) -> Markup {
 fn partitions(shown: &VisibleChange) -> Markup {
     let listed: Vec<_> = shown.partitions.iter().filter_map(|at| shown.change.listed.get(*at)).collect();
     let (first, others) = listed.split_at(listed.len().min(SHOWN));
-    // Use the total only if no listed partition is hidden: it would count topics that the user may not see.
+    // A large change lists only its first partitions. Count the rest only if the user can see all the listed ones.
+    // Otherwise the count could include topics that are hidden from the user.
     let is_complete = shown.partitions.len() == shown.change.listed.len();
     let unlisted = if is_complete { shown.change.partitions - listed.len() } else { 0 };
     html! {

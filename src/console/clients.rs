@@ -29,7 +29,7 @@ pub async fn page(request: &Request, mut cluster: Cluster, clients: Option<&Clie
     let content = html! {
         p.quiet { "Clients that push their own metrics to this broker." }
         @if are_missing {
-            p { "There are none. Clients push what a subscription asks for:" }
+            p { "There are none. Clients push metrics only if a subscription requests them. To create one:" }
             pre { "ottla config set --client-metrics all 'metrics=*' interval.ms=10000" }
         } @else {
             (filter)

@@ -22,7 +22,11 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
     configs.retain(|config| shows_all || !config.is_default);
     let content = html! {
         p { a href=(back) { "← back" } }
-        @if configs.is_empty() { p { "All have their default." } } @else { (table(kind, name, &configs)) }
+        @if configs.is_empty() {
+            p { "All configurations have their default values." }
+        } @else {
+            (table(kind, name, &configs))
+        }
         @if !shows_all {
             p { a href=(link("/configs", &[("type", kind), ("name", name), ("all", "1")])) { "Show all " (count) } }
         }

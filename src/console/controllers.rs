@@ -1,4 +1,4 @@
-//! The metadata quorum: the controllers, and the brokers that copy the metadata.
+//! The metadata quorum: the controllers, and the brokers that replicate the metadata log as observers.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, QuorumNode, Role};

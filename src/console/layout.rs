@@ -156,7 +156,7 @@ pub fn number_if_known(value: Option<i64>) -> String {
     value.map_or_else(|| "–".to_owned(), number)
 }
 
-/// Formats a size in the largest unit that makes it at least 1.
+/// Formats a size in the largest unit in which the number is at least 1, such as `1.5 MiB`.
 pub fn bytes(bytes: i64) -> String {
     let mut size = bytes as f64 / 1024.0;
     if size < 1.0 {

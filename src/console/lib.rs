@@ -57,7 +57,7 @@ pub struct Console {
     pages: Semaphore,
 }
 
-/// Returns the clients that push their own metrics to this broker.
+/// A callback that returns the clients that push their own metrics to this broker.
 pub type Clients = Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync>;
 
 /// The reason a page cannot be rendered.
@@ -82,7 +82,7 @@ impl Console {
         Self { listener, schemas: SchemaRegistry::new(schema_registry), clients: None, changes: None, pages }
     }
 
-    /// Adds the clients that push their own metrics to this broker.
+    /// Sets the source of the metrics that clients push to this broker.
     pub fn with_clients(self, clients: Clients) -> Self {
         Self { clients: Some(clients), ..self }
     }
@@ -95,7 +95,7 @@ impl Console {
     /// Connects to the broker as the given user, trying each supported SASL mechanism in turn.
     async fn connect(&self, credentials: Option<&Credentials>) -> Result<Cluster, ToolError> {
         let (user, password) = credentials.map_or(("", ""), |it| (it.user.as_str(), it.password.as_str()));
-        let mut outcome = Err(ToolError::Login("log in with a user of the cluster".to_owned()));
+        let mut outcome = Err(ToolError::Login("log in with your Kafka user name and password".to_owned()));
         if credentials.is_none() && self.listener.needs_login() {
             return outcome;
         }
@@ -124,7 +124,7 @@ impl Console {
             let message = "open this console by its IP address, or as localhost";
             return Some(Page::text(StatusCode::FORBIDDEN, message));
         }
-        // Waiting pages occupy HTTP connections that health checks need, so the wait is limited.
+        // Waiting requests occupy HTTP connections that health checks need, so the wait is limited.
         let Ok(Ok(_slot)) = host::task::timeout(MAX_WAIT, self.pages.acquire()).await else {
             return Some(Page::text(StatusCode::SERVICE_UNAVAILABLE, "too many pages are loading: try again later"));
         };

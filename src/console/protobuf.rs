@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_have_their_numbers() {
+    fn decoded_fields_are_keyed_by_field_number() {
         let message = [0, 0x08, 0xac, 0x02, 0x12, 2, b'o', b'k', 0x1a, 2, 0x08, 1, 0x1a, 2, 0x08, 2];
         assert_eq!(decode(&message), Some(json!({"1": 300, "2": "ok", "3": [{"1": 1}, {"1": 2}]})));
         assert_eq!(decode(&message[..5]), None);

@@ -18,7 +18,7 @@ const LIMIT: usize = 50;
 const READ_BYTES: usize = 4 << 10;
 /// The maximum number of bytes shown per key or value on a record's own page.
 const MAX_VALUE_BYTES: usize = 256 << 10;
-/// The number of headers that the page of a record shows.
+/// The maximum number of headers shown on a record's own page.
 const MAX_HEADERS: usize = 100;
 /// The time limit of a search.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -124,7 +124,7 @@ pub async fn page(request: &Request, cluster: Cluster, registry: &SchemaRegistry
         pre { (values::long(record.key.as_deref(), &schemas)) }
         h2 { "Value " span.quiet { (layout::bytes(record.value_bytes as i64)) } }
         pre { (values::long(record.value.as_deref(), &schemas)) }
-        @if record.value_bytes > MAX_VALUE_BYTES { p.quiet { "Only its start is shown." } }
+        @if record.value_bytes > MAX_VALUE_BYTES { p.quiet { "Only the start of the value is shown." } }
         @if record.value.is_some() {
             p { a href=(address) download=(format!("{topic}-{partition}-{offset}")) { "Download the value" } }
         }
@@ -142,7 +142,7 @@ pub async fn value(request: &Request, cluster: Cluster) -> Result<Bytes, Failure
     record.value.ok_or_else(|| Failure::NotFound("the record is a tombstone".to_owned()))
 }
 
-/// Returns the topic, partition and offset in a request, and the record there.
+/// Returns the topic, partition and offset that the request names, and the record at that offset.
 async fn find(
     request: &Request,
     cluster: Cluster,
@@ -167,7 +167,7 @@ async fn find(
     Ok((topic, partition, offset, record))
 }
 
-/// Returns the schemas of keys and values.
+/// Looks up the schemas that the keys and values of `records` refer to.
 async fn schemas(registry: &SchemaRegistry, records: &[FoundRecord]) -> Schemas {
     let fields = records.iter().flat_map(|record| [&record.key, &record.value]).flatten();
     let ids: Vec<i32> = fields.filter_map(|bytes| Some(values::schema_id(bytes)?.0)).collect();

@@ -1,4 +1,4 @@
-//! Partitions that lack a leader or in-sync replicas, running reassignments, and the latest changes.
+//! Offline and under-replicated partitions, ongoing reassignments, and the latest changes.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ pub async fn page(request: &Request, mut cluster: Cluster, changes: Option<&Chan
     Ok(layout::page("Replication", "Replication", &content))
 }
 
-/// Returns the partitions that need attention or are being reassigned, those without a leader first.
+/// Returns the partitions that are offline, under-replicated or being reassigned, in that order.
 fn incomplete(mut partitions: Vec<PartitionState>) -> Vec<PartitionState> {
     partitions.retain(|it| it.leader.is_none() || !it.lagging().is_empty() || it.is_reassigning());
     partitions.sort_by_key(|it| (it.leader.is_some(), it.lagging().is_empty()));

@@ -15,7 +15,7 @@ const MAX_SCHEMAS: usize = 1_000;
 const MAX_FETCHES: usize = 10;
 /// The timeout for fetching all schemas of one page.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The time for which a failed schema lookup is cached, in milliseconds.
+/// The backoff after a schema lookup fails or times out, in milliseconds.
 const RETRY_MS: u64 = 60_000;
 
 /// A schema registry client, with a cache by schema id.
@@ -23,7 +23,7 @@ pub struct SchemaRegistry {
     /// The address of the registry; `None` if there is none.
     url: Option<String>,
     schemas: Mutex<BTreeMap<i32, Entry>>,
-    /// The time of the last request timeout.
+    /// When a request to the registry last timed out.
     silent_since: Mutex<Option<Instant>>,
 }
 
@@ -44,7 +44,7 @@ enum Entry {
 }
 
 impl SchemaRegistry {
-    /// Uses the registry at this address, such as `http://registry:8081`.
+    /// Creates a client for the registry at this address, such as `http://registry:8081`.
     pub fn new(url: Option<String>) -> Self {
         Self {
             url: url.map(|url| url.trim_end_matches('/').to_owned()),
@@ -72,7 +72,7 @@ impl SchemaRegistry {
                     fetches += 1;
                     let fetched = self.fetch(format!("{url}/schemas/ids/{id}"), id);
                     let Ok(entry) = host::task::timeout_at(deadline, fetched).await else {
-                        tracing::warn!("the schema registry does not respond");
+                        tracing::warn!("a request to the schema registry timed out");
                         *self.silent_since.lock().unwrap_or_else(PoisonError::into_inner) = Some(monotonic());
                         continue;
                     };
@@ -98,7 +98,7 @@ impl SchemaRegistry {
         let entry = match schema {
             Ok(schema) => Entry::Known(Arc::new(schema)),
             Err(error) => {
-                tracing::warn!("the schema registry does not return schema {id}: {error}");
+                tracing::warn!("cannot load schema {id} from the schema registry: {error}");
                 Entry::Missing(monotonic())
             }
         };

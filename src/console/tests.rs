@@ -57,7 +57,8 @@ async fn send(console: &Console, path: &str, fields: &[(&str, &str)]) -> String 
     page
 }
 
-/// Writes records with these keys and values to a new topic. Their timestamps are an hour apart, and end now.
+/// Writes records with these keys and values to a new topic. Their timestamps are an hour apart; the last one is the
+/// current time.
 async fn write(cluster: &mut Cluster, topic: &'static str, records: &[(&str, &str)]) {
     write_batch(cluster, topic, records, BatchSettings::default()).await;
 }
@@ -119,7 +120,7 @@ async fn records_are_found_by_key_and_shown_as_text() {
     assert!(status == StatusCode::OK && page.contains("&lt;script&gt;alert(1)&lt;/script&gt;"), "{page}");
     assert!(!page.contains("<script>") && !page.contains("third"), "{page}");
     let (_, page) = get(&console, request("/records", &[("topic", "orders"), ("text", "ir")], None)).await;
-    assert!(page.find("<code>third") < page.find("<code>first"), "the newest come first: {page}");
+    assert!(page.find("<code>third") < page.find("<code>first"), "the newest record should come first: {page}");
     let (status, _) =
         get(&console, request("/record", &[("topic", "orders"), ("partition", "0"), ("offset", "3")], None)).await;
     assert_eq!(status, StatusCode::NOT_FOUND);
@@ -127,7 +128,7 @@ async fn records_are_found_by_key_and_shown_as_text() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_a_login_foreign_host_names_are_rejected() {
+async fn foreign_host_names_are_rejected_if_no_login_is_required() {
     let (_dir, running, console) = start(&[]).await;
     for (host, status) in
         [("127.0.0.1", StatusCode::OK), ("[::1]", StatusCode::OK), ("example.com", StatusCode::FORBIDDEN)]
@@ -148,7 +149,7 @@ async fn offsets_are_reset_only_after_confirmation() {
     assert!(page.contains("orders  0          -           2"), "{page}");
     assert!(page.contains("ottla group seek --to-offset=2 -- 'billing &amp; co' orders"), "{page}");
     let group = request("/group", &[("name", "billing & co")], None);
-    assert_ne!(get(&console, group.clone()).await.0, StatusCode::OK, "nothing has changed yet");
+    assert_ne!(get(&console, group.clone()).await.0, StatusCode::OK, "the dry run should not create the group");
     assert!(send(&console, "/seek", &fields).await.contains("Done."));
     let (_, page) = get(&console, group).await;
     assert!(
@@ -216,7 +217,7 @@ async fn an_open_transaction_is_shown_and_aborted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_denied_operation_is_explained_and_allowed() {
+async fn a_denied_operation_is_explained_and_can_then_be_allowed() {
     let settings = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("super.users", "User:ANONYMOUS"),

@@ -9,7 +9,7 @@ use web::Request;
 use crate::layout::{self, Column, link};
 use crate::{Failure, activity, groups, required};
 
-/// The number of groups that the page of a topic shows.
+/// The maximum number of groups shown on a topic's page.
 const MAX_GROUPS: usize = 20;
 
 pub async fn list(request: &Request, mut cluster: Cluster) -> Result<Markup, Failure> {
@@ -47,13 +47,21 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
         (partitions(&topic))
         (pages)
         h2 { "Groups that read it" }
-        @if lags.is_empty() { p.quiet { "None has committed an offset." } } @else { (groups::table(&listed, &lags)) }
+        @if lags.is_empty() {
+            p.quiet { "No group has committed an offset for this topic." }
+        } @else {
+            (groups::table(&listed, &lags))
+        }
         @if lags.len() > MAX_GROUPS {
             p.quiet { "The " (MAX_GROUPS) " groups with the highest lag, of " (layout::number(lags.len() as i64)) "." }
         }
         (producers)
         h2 { "Configurations" }
-        @if topic.configs.is_empty() { p.quiet { "All have their default." } } @else { (configs(&topic)) }
+        @if topic.configs.is_empty() {
+            p.quiet { "All configurations have their default values." }
+        } @else {
+            (configs(&topic))
+        }
         p { a href=(link("/configs", &[("type", "topic"), ("name", &topic.name), ("all", "1")])) { "All, with their defaults" } }
     };
     Ok(layout::page(&topic.name, "Topics", &content))

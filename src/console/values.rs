@@ -48,7 +48,7 @@ pub fn short(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
         let text: String = value.to_string().chars().take(SHOWN_CHARACTERS).collect();
         return html! { span.quiet { "schema " (id) } " " (text) };
     }
-    // Truncated text may end in the middle of a UTF-8 character.
+    // The record search keeps only the first bytes of a long field, so `bytes` may end inside a UTF-8 character.
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => Some(text),
         Err(error) if error.error_len().is_none() => std::str::from_utf8(&bytes[..error.valid_up_to()]).ok(),

@@ -77,8 +77,8 @@ impl Controller {
         for (key, change) in changes {
             let old = current.get(*key);
             let new = apply_operation(resource, key, old, *change)?;
-            // Broker configs are written even if they are unchanged: it makes the broker reload files such as key
-            // stores (KAFKA-14136).
+            // Broker configs are written even if they are unchanged, because the record makes the broker reload files
+            // such as key stores (KAFKA-14136).
             if new.as_ref() == old && resource.kind != ResourceType::BROKER {
                 continue;
             }
@@ -95,8 +95,8 @@ impl Controller {
             }
             records.push(record);
         }
-        // Match Kafka's error precedence: there, a broker validates broker configs before it forwards the request, so
-        // its errors come before the controller's.
+        // In Kafka, a broker validates broker configs before it forwards the request. To match that, the broker's
+        // errors come before the controller's.
         let broker_first = resource.kind == ResourceType::BROKER;
         if broker_first {
             self.validate(image, resource, &current, &wanted)?;
@@ -248,8 +248,9 @@ fn check_record(image: &Image, record: &ConfigRecord) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Requires the name of a broker resource to be a broker id (`ControllerConfigurationValidator.validateBrokerName`).
-/// The forwarding broker has already checked that the id is its own.
+/// Requires the name of a broker resource to be empty or a broker id
+/// (`ControllerConfigurationValidator.validateBrokerName`). The forwarding broker has already checked that the id is
+/// its own.
 fn check_broker_name(resource: &ConfigResource) -> Result<(), ApiError> {
     if resource.kind != ResourceType::BROKER || resource.name.is_empty() {
         return Ok(());

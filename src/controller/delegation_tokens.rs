@@ -31,8 +31,8 @@ pub struct ChangeDelegationToken {
     pub token_id: Option<String>,
     /// The principal that sent the request.
     pub requester: KafkaPrincipal,
-    /// The requested time until the token expires. If it is negative, a renewal uses `delegation.token.expiry.time.ms`,
-    /// and an expiration removes the token at once.
+    /// The requested time until the token expires. For RenewDelegationToken, zero or less means
+    /// `delegation.token.expiry.time.ms`. For ExpireDelegationToken, a negative value removes the token at once.
     pub period_ms: i64,
 }
 

@@ -1,4 +1,4 @@
-//! The configuration of the controller's node with the dynamic configs of the image applied.
+//! The configuration of the controller's node with the dynamic configs of the metadata image applied.
 
 use std::sync::Arc;
 
@@ -69,8 +69,8 @@ impl ElectionDefaults {
         }
     }
 
-    /// Returns `min.insync.replicas`, capped at the replica count of the topic's first partition, and
-    /// `unclean.leader.election.enable`.
+    /// Returns the topic's `min.insync.replicas` and `unclean.leader.election.enable`. The minimum ISR size is capped
+    /// at the replica count of the topic's first partition.
     pub(crate) fn for_topic(&self, image: &Image, topic: &Topic) -> (usize, bool) {
         let set = image.config(&ConfigResource::topic(&topic.name));
         let set = |key: &str| set.and_then(|keys| keys.get(key)).map(|value| value.trim());
@@ -81,7 +81,7 @@ impl ElectionDefaults {
     }
 }
 
-/// Converts a resource's configs to the type of the `config` crate.
+/// Converts a resource's configs to [`Settings`].
 pub(crate) fn to_settings(map: Option<&Map<String, String>>) -> Settings {
     map.into_iter().flatten().map(|(key, value)| (key.clone(), value.clone())).collect()
 }

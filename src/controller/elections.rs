@@ -14,7 +14,7 @@ use crate::{ApiError, Controller, Decision, ElectLeaders, ElectionKind, Election
 const MAX_ELECTIONS: usize = 1_000;
 
 impl Controller {
-    /// Adds the changes of leader and ISR for all partitions that match `affected` (`generateLeaderAndIsrUpdates`).
+    /// Appends the leader and ISR changes of all `affected` partitions to `records` (`generateLeaderAndIsrUpdates`).
     pub(crate) fn update_leaders(
         &mut self,
         image: &Image,
@@ -36,7 +36,7 @@ impl Controller {
         }
     }
 
-    /// Adds the change of leader and ISR for one partition.
+    /// Appends the leader and ISR change of one partition to `records`.
     pub(crate) fn update_leader(
         &mut self,
         image: &Image,
@@ -60,7 +60,7 @@ impl Controller {
             let result = found.and_then(|(topic, partition)| {
                 let record = elect(image, &defaults, topic, (index, partition), request.kind)?;
                 if records.len() >= MAX_RECORDS {
-                    return Err(ApiError::code(ErrorCode::UnknownServerError)); // Kafka limits the records of one request too.
+                    return Err(ApiError::code(ErrorCode::UnknownServerError)); // Kafka has this limit too.
                 }
                 records.push(Record::from(record));
                 Ok(())
@@ -88,7 +88,7 @@ impl Controller {
     }
 
     /// Elects preferred leaders where another replica leads (`maybeBalancePartitionLeaders`). Returns true if
-    /// [`MAX_ELECTIONS`] was reached and there may be more.
+    /// [`MAX_ELECTIONS`] was reached and more elections may be needed.
     pub(crate) fn balance_leaders(&mut self, image: &Image, records: &mut Vec<Record>) -> bool {
         let defaults = self.effective_config.election_defaults(image);
         let done = records.len();
@@ -108,8 +108,8 @@ impl Controller {
         false
     }
 
-    /// Elects unclean leaders for partitions without a leader whose topic allows it. Returns true if [`MAX_ELECTIONS`]
-    /// was reached and there may be more.
+    /// Elects unclean leaders for leaderless partitions, in topics that allow unclean elections. Returns true if
+    /// [`MAX_ELECTIONS`] was reached and more elections may be needed.
     pub(crate) fn elect_unclean_leaders(&mut self, image: &Image, records: &mut Vec<Record>) -> bool {
         let defaults = self.effective_config.election_defaults(image);
         let done = records.len();

@@ -1,8 +1,8 @@
 //! Eligible leader replicas (KIP-966) after a change of `min.insync.replicas`.
 //!
 //! A replica stays eligible as long as no record can be committed without it: the partition has no leader, or its ISR is
-//! smaller than `min.insync.replicas`. Kafka ends the eligibility of all replicas at every change of this
-//! configuration, after which partitions without a leader need an unclean election.
+//! smaller than `min.insync.replicas`. This differs from Kafka, which clears the ELRs whenever that config changes, so
+//! that leaderless partitions then need an unclean election.
 
 use metadata::records::{ClearElrRecord, ConfigRecord, PartitionChangeRecord};
 use metadata::{Image, Partition, Record, ResourceType, Topic};
@@ -43,7 +43,7 @@ impl Controller {
 }
 
 /// Returns records that clear the ELR of every partition with a leader. Needed whenever the ELR feature is toggled:
-/// while it is disabled, leaders may commit records that the eligible replicas lack.
+/// while the feature is disabled, leaders may commit records that the eligible replicas lack.
 pub(crate) fn clear_where_led(image: &Image) -> Vec<Record> {
     image.topics().flat_map(|topic| outdated(topic, |partition| partition.leader != NodeId::NONE)).collect()
 }

@@ -47,7 +47,7 @@ pub enum Event {
     AssignReplicas(AssignReplicas),
     /// ElectLeaders (KIP-460).
     ElectLeaders(ElectLeaders),
-    /// AlterPartitionReassignments (KIP-455); [`crate::list_reassignments`] lists them.
+    /// AlterPartitionReassignments (KIP-455); [`crate::list_reassignments`] lists the ongoing reassignments.
     AlterReassignments(AlterReassignments),
     /// UpdateFeatures (KIP-584).
     UpdateFeatures(UpdateFeatures),

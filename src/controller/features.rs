@@ -103,8 +103,8 @@ impl Controller {
         Ok(Some(record.into()))
     }
 
-    /// Returns why the level cannot be set: a node does not support it, or a voter has not registered, so its supported
-    /// levels are unknown. Offline nodes are checked too. `None` means that all nodes support the level.
+    /// Returns why the level cannot be set: either a node does not support it, or a voter has not yet registered its
+    /// supported levels. Offline nodes are checked too. `None` means that all nodes support the level.
     fn reason_not_supported(&self, image: &Image, request: &UpdateFeatures, update: &FeatureUpdate) -> Option<String> {
         let check = |what: String, range: Option<(i16, i16)>| match range.unwrap_or_default() {
             (min, max) if (min..=max).contains(&update.level) => None,

@@ -46,7 +46,7 @@ impl Controller {
         let mut partition = partition.clone();
         let Some(change) = change else { return Ok(partition) };
         partition.apply(&change);
-        // The change completed a reassignment, which moved the leadership to another replica.
+        // The change may have completed a reassignment that moves the leadership to another replica.
         let other_leader = change.leader != SAME_LEADER && change.leader != broker;
         records.push(change.into());
         if other_leader { reject(ErrorCode::NewLeaderElected) } else { Ok(partition) }

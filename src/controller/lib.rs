@@ -12,10 +12,10 @@
 //! 2. Submit [`Event::Bootstrap`] first. It writes the records of a new cluster, or aborts a transaction that an
 //!    earlier controller left open.
 //! 3. Submit [`Event::Tick`] at once, and again after the `next_tick_ms` of [`Reply::Tick`]. Submit heartbeats through
-//!    the same queue, so that no session time passes while heartbeats cannot be processed.
-//! 4. Submit [`Event::BrokerUnreachable`] while this node's own connections to a broker show that its process has
-//!    ended.
-//! 5. Submit every other request as it arrives. Each one gets exactly one [`Effect::Reply`] with its [`Token`].
+//!    the same queue, so that sessions do not age while heartbeats cannot be processed.
+//! 4. Submit [`Event::BrokerUnreachable`] while this node's own connections to a broker show that the broker's process
+//!    has ended.
+//! 5. Submit all other requests as they arrive. Each one gets exactly one [`Effect::Reply`] with its [`Token`].
 
 mod acls;
 mod bootstrap;
@@ -93,8 +93,7 @@ impl Controller {
         Self { config, effective_config, sessions, periodic, partition_quota }
     }
 
-    /// Resets all soft state, as this node has just become the active controller: broker sessions and periodic tasks
-    /// restart.
+    /// Restarts the broker sessions and the periodic tasks. Called when this node becomes the active controller.
     pub fn become_active(&mut self) {
         self.sessions.clear();
         self.periodic = periodic_tasks::PeriodicTasks::default();
@@ -126,7 +125,7 @@ pub enum Effect {
     },
 }
 
-/// The records and the reply of an event. `atomic` records must end up in one batch.
+/// The records and the reply that an event produces. If `atomic` is true, the records must be written in one batch.
 struct Decision {
     records: Vec<Record>,
     reply: Reply,

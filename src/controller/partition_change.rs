@@ -16,11 +16,11 @@ use crate::reassignment::completed;
 /// The value of the record's leader field that keeps the leader and the leader epoch (`NO_LEADER_CHANGE`).
 pub(crate) const SAME_LEADER: NodeId = NodeId(-2);
 
-/// The change of a broker's state that causes the partition change (`brokerToRemove`, `brokerToAdd`,
+/// The broker state change that causes the partition change (`brokerToRemove`, `brokerToAdd`,
 /// `brokerWithUncleanShutdown`).
 #[derive(Clone, Copy)]
 pub(crate) enum BrokerChange {
-    /// The broker is fenced, shuts down, or lost a log directory: it leaves the ISR.
+    /// The broker is being fenced, is shutting down, or has lost a log directory: it leaves the ISR.
     Removed(NodeId),
     /// The broker is being unfenced by the same decision: it counts as active.
     Added(NodeId),
@@ -152,11 +152,11 @@ impl<'a> PartitionChange<'a> {
         (record != unchanged).then_some(record)
     }
 
-    /// Returns the eligible leader replicas: replicas that left the ISR when it was too small to commit anything
-    /// without them (KIP-966).
+    /// Returns the eligible leader replicas: former ISR members that still have all committed records, because the ISR
+    /// has been below `min_isr` ever since they left (KIP-966).
     ///
-    /// Kafka also keeps brokers that are no longer replicas after a reassignment. They can never be elected, so they
-    /// are dropped here.
+    /// Kafka's list keeps brokers that a reassignment has removed from the partition. Such brokers can never be
+    /// elected, so they are dropped here.
     fn eligible_leader_replicas(&self) -> Vec<NodeId> {
         if self.isr.len() >= self.min_isr {
             return vec![];
@@ -243,9 +243,10 @@ impl<'a> PartitionChange<'a> {
     }
 }
 
-/// Records the last known leader while the partition is leaderless, so that it can be re-elected as a last resort.
+/// Records the last known leader while the partition is leaderless, so that this broker can be re-elected as a last
+/// resort.
 ///
-/// Kafka overwrites the last known leader with -1 when a leaderless partition loses a replica. Ottla keeps it.
+/// Kafka overwrites the last known leader with -1 when a leaderless partition loses a replica. Ottla does not.
 fn update_last_known_leader(record: &mut PartitionChangeRecord, old: &Partition) {
     if record.leader == NodeId::NONE && old.last_known_elr.is_empty() && old.leader != NodeId::NONE {
         record.last_known_elr = Some(vec![old.leader]);

@@ -8,10 +8,10 @@ use quotas::{Client, EntityPart, PartitionChangeQuotas, Window};
 
 use crate::{ApiError, Controller, Decision, Event, EventContext, LimitedClient, Reply};
 
-/// The key of this quota.
+/// The config key of this quota.
 const CONTROLLER_MUTATION_RATE: &str = "controller_mutation_rate";
 
-/// The quotas of all clients, and the client whose event is being decided.
+/// The quotas of all clients, and the client whose event is being processed.
 pub(crate) struct PartitionQuota {
     quotas: PartitionChangeQuotas,
     current: Option<Current>,

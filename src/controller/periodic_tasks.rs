@@ -1,5 +1,5 @@
 //! The periodic tasks of the active controller (`PeriodicTaskControlManager`): fencing brokers with expired sessions,
-//! preferred leader elections, unclean leader elections, expired delegation tokens.
+//! preferred leader elections, unclean leader elections, and removing expired delegation tokens.
 
 use machine::EventContext;
 use metadata::{Image, Record};
@@ -58,7 +58,7 @@ impl Controller {
         }
     }
 
-    /// Elects preferred leaders if that is due, and returns when it is due next.
+    /// Runs the preferred leader election if it is due, and returns the time of the next one.
     /// `leader.imbalance.per.broker.percentage` has no effect, as in KRaft controllers of Apache Kafka.
     fn balance_leaders_if_due(&mut self, draft: &mut Draft, now: Elapsed) -> Elapsed {
         let settings = &self.config.node.replication;

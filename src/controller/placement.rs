@@ -6,7 +6,7 @@ use model::{DirectoryId, ErrorCode, NodeId, Uuid};
 
 use crate::ApiError;
 
-/// A random number generator with a seed, so that an event always has the same outcome (SplitMix64).
+/// A seeded random number generator (SplitMix64). The same event therefore always yields the same placement.
 pub(crate) struct Random(u64);
 
 impl Random {
@@ -152,7 +152,7 @@ impl RackList {
     /// across racks, preferring unfenced brokers within each rack.
     fn next(&mut self, replicas: usize, random: &mut Random) -> Vec<NodeId> {
         if self.round == self.unfenced && self.unfenced > 1 {
-            self.shuffle(random); // All stripes are used up: shuffle, so that partitions do not repeat the same replicas.
+            self.shuffle(random); // Shuffle after each full rotation, so that replica lists do not repeat.
             self.round = 0;
         }
         let count = self.racks.len().max(1);

@@ -110,11 +110,11 @@ impl Controller {
         let removing = difference(&partition.replicas, target);
         let adding = difference(target, &partition.replicas);
         change.replicas = target.iter().chain(&removing).copied().collect();
-        // Always overwrite the removing replicas. Kafka keeps the old list if the new one is empty, and then removes
+        // Always overwrite `removing`. Kafka keeps the old list if the new one is empty, and then removes
         // replicas that are in the new target.
         change.removing = removing;
-        // If the new target adds nothing, keep the earlier reassignment's adding replicas, so that cancelling still
-        // works.
+        // If the new target adds nothing, keep the `adding` list of any reassignment already in progress, so that
+        // cancelling still removes those replicas.
         if !adding.is_empty() {
             change.adding = adding;
         }
@@ -163,8 +163,8 @@ pub(crate) fn completed(
     }
     let (replicas, isr) = (without(replicas, removing), without(isr, removing));
     let left_empty = !removing.is_empty() && (replicas.is_empty() || isr.is_empty());
-    // A replica that an earlier reassignment added and this one removes is in both lists. Do not wait for it to catch
-    // up (Kafka waits forever).
+    // A replica that an earlier reassignment added and this one removes is in both `adding` and `removing`. Do not wait
+    // for it to catch up (Kafka waits forever).
     let adding = without(adding, removing);
     let all_new_in_sync = adding.iter().all(|id| isr.contains(id));
     // If the replication factor decreases, all remaining replicas must be in sync, or the ISR would shrink needlessly.
@@ -172,7 +172,7 @@ pub(crate) fn completed(
     (!left_empty && all_new_in_sync && keeps_isr).then_some((replicas, isr))
 }
 
-/// Returns the replication factor, which during a reassignment is that of its target.
+/// Returns the replication factor. During a reassignment, this is the number of target replicas.
 fn replication_factor(partition: &Partition) -> usize {
     if !partition.is_reassigning() {
         return partition.replicas.len();

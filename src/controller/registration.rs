@@ -93,10 +93,10 @@ impl Controller {
     }
 
     /// Returns whether a new incarnation may register before the session of the previous one expires. Apache Kafka
-    /// makes every killed broker wait. Here two conditions replace the wait:
+    /// always makes a broker wait after a crash. Here two conditions replace the wait:
     ///
-    /// - The new incarnation has a log directory of the previous one, which only one process can lock. That is not
-    ///   enough, since a copy of the disk has the same directory id.
+    /// - The new incarnation has a log directory of the previous one, which only one process can lock. This alone is
+    ///   not enough, since a copy of the disk has the same directory id.
     /// - The previous process has ended, as far as is known ([`crate::sessions::BrokerSessions::has_ended`]).
     ///
     /// The broker in the controller's own process is exempt from both conditions, since the two restart together. The

@@ -53,7 +53,7 @@ pub enum Reply {
     DelegationTokenExpiration(Result<Timestamp, ErrorCode>),
     /// The result of each ACL.
     CreateAcls(Vec<Result<(), ApiError>>),
-    /// The deleted ACLs of each filter.
+    /// The ACLs that each filter deleted.
     DeleteAcls(Result<Vec<Result<Vec<Acl>, ApiError>>, ApiError>),
     /// The result of each entity.
     AlterClientQuotas(Vec<(QuotaEntity, Result<(), ApiError>)>),
@@ -96,7 +96,7 @@ pub struct ReassignmentResult {
 pub struct OngoingReassignment {
     /// The partition.
     pub partition: PartitionIndex,
-    /// All present replicas.
+    /// All current replicas, including those being added or removed.
     pub replicas: Vec<NodeId>,
     /// The replicas that are being added.
     pub adding: Vec<NodeId>,
@@ -124,7 +124,7 @@ pub struct CreateTopicResult {
     pub result: Result<CreatedTopic, ApiError>,
 }
 
-/// A new topic. With `validate_only` it was not created.
+/// A new topic. With `validate_only`, the topic that would have been created.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreatedTopic {
     /// The id.

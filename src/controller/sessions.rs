@@ -17,7 +17,8 @@ pub(crate) type Elapsed = i64;
 /// one heartbeat and send the next one late.
 const MISSED_HEARTBEATS: i64 = 3;
 /// A broker's process is presumed dead if a new active controller gets no heartbeat from it within this time; live
-/// brokers send one at once. After a cluster-wide power failure there is no other evidence, as no node saw it die.
+/// brokers send one at once. After a cluster-wide power failure there is no other evidence, as no node saw the broker
+/// die.
 const FIRST_HEARTBEAT_MS: i64 = 500;
 
 /// The sessions of brokers.
@@ -124,7 +125,7 @@ impl BrokerSessions {
         session
     }
 
-    /// Returns whether the broker's session has not expired.
+    /// Returns whether the broker has an unexpired session.
     pub(crate) fn is_valid(&self, broker: NodeId) -> bool {
         let last_contact = self.brokers.get(&broker).and_then(|session| session.last_contact);
         last_contact.is_some_and(|last_contact| last_contact + self.timeout_ms >= self.elapsed)

@@ -1,4 +1,5 @@
-//! Transcripts: `>` an event, `+` a record, `<` a reply. Error messages and records are those of Apache Kafka 4.3.1.
+//! Tests of the controller. In transcripts, `>` marks an event, `+` a record and `<` a reply. Error messages and
+//! records are those of Apache Kafka 4.3.1.
 
 mod acls;
 mod bootstrap;

@@ -1,4 +1,4 @@
-//! Creation and deletion of topics, and new partitions for them (`ReplicationControlManager`).
+//! Creating topics, deleting topics and adding partitions (`ReplicationControlManager`).
 
 pub(crate) mod assignment;
 mod create;

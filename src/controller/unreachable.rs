@@ -8,15 +8,15 @@
 //!
 //! - both for the registered incarnation, identified by its broker epoch;
 //! - both within [`EVIDENCE_WINDOW_MS`], and no heartbeat since the first;
-//! - unless earlier evidence against this incarnation was wrong.
+//! - no earlier evidence against this incarnation has proved wrong.
 //!
 //! The last condition prevents repeated leader changes where a proxy or a firewall closes and refuses connections in
 //! place of the broker. Such a broker is fenced once and unfenced by its next heartbeat. From then on, evidence against
 //! it is ignored and only the session timeout applies.
 //!
 //! A broker that restarts within milliseconds may be listening again before any connection is refused, but does not
-//! respond until it has registered. This silence is not enough to fence it, since a slow broker looks the same. It does
-//! allow a new incarnation on the same disk to register at once ([`Suspicion::proves_restart`]).
+//! respond until it has registered. This silence is no reason for fencing, since a slow broker looks the same. But the
+//! silence does allow a new incarnation on the same disk to register at once ([`Suspicion::proves_restart`]).
 
 use machine::EventContext;
 use metadata::Image;
@@ -31,7 +31,8 @@ const EVIDENCE_WINDOW_MS: i64 = 2_000;
 /// process ended.
 const LATE_HEARTBEAT_MS: i64 = 500;
 
-/// Evidence from this node's connections that a broker's process has ended. To be submitted repeatedly while it holds.
+/// Evidence from this node's connections that a broker's process has ended. Submit it repeatedly for as long as the
+/// broker stays unreachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerUnreachable {
     /// The broker.
@@ -45,14 +46,14 @@ pub struct BrokerUnreachable {
 /// The observable signs of a process that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
-    /// The broker closed an established connection (end of stream, or reset). Weak by itself: idle limits, overload and
-    /// proxies do the same.
+    /// The broker closed an established connection (end of stream, or reset). Weak by itself: idle timeouts, overload
+    /// and proxies also close connections.
     Disconnected,
     /// After the disconnect, new connections to all registered addresses of the broker were refused (`ECONNREFUSED`).
     /// Must not be reported for a timeout, an unreachable host or network, a failed name resolution or a TLS error, nor
     /// if only some of the addresses were tried.
     ConnectionRefused,
-    /// After the disconnect, a new connection was accepted, but ApiVersions gets no response on it.
+    /// After the disconnect, a new connection was accepted, but an ApiVersions request on it got no response.
     NotServing,
 }
 

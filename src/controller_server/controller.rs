@@ -68,7 +68,7 @@ impl ControllerNode {
             quorum,
             images,
             status,
-            // The authorizer config was validated at startup. If it fails here anyway, deny everything.
+            // The authorizer config was validated at startup. If creating the authorizer still fails, deny everything.
             authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
             tokens: DelegationTokens::new(&config),
             json_web_keys: JsonWebKeys::default(),
@@ -128,8 +128,8 @@ impl ControllerNode {
         self.config.node_id
     }
 
-    /// Returns a controller's address: configured or learned, else from the quorum's voter records, else from its
-    /// registration.
+    /// Returns a controller's address. Looks first among the configured and discovered addresses, then in the quorum's
+    /// voter records, then in the controller's registration.
     pub fn address_of(&self, controller: NodeId) -> Option<(String, u16)> {
         if let Some(address) = self.addresses.of(controller) {
             return Some(address);

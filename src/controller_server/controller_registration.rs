@@ -13,8 +13,8 @@ use requests::text::text;
 
 use crate::controllers::Controllers;
 
-/// The registration task. Start it once the controller's listener accepts requests. It exits when the registration
-/// appears in the metadata.
+/// The registration task. Start it once the controller's listener accepts requests. The task exits when the
+/// registration appears in the metadata.
 pub struct ControllerRegistration {
     task: JoinHandle<()>,
 }

@@ -1,5 +1,5 @@
-//! The channel to the active controller (`NodeToControllerChannelManager`, `ForwardingManager`): a function call if it
-//! is this node, else a connection to its listener.
+//! The channel to the active controller (`NodeToControllerChannelManager`, `ForwardingManager`). If this node is the
+//! active controller, a request is a function call. Otherwise it goes to that controller's listener.
 //!
 //! - [`Controllers::call`] sends a request that originates on this node.
 //! - [`Controllers::forward`] forwards a client's request in an Envelope (KIP-590) and returns the controller's
@@ -50,7 +50,7 @@ pub struct Controllers {
     /// End offset of the metadata that this node's broker has published: the offset after the last record.
     published: watch::Sender<Offset>,
     pool: Pool,
-    /// One permit for each forwarded request; further ones wait.
+    /// Each forwarded request holds a permit. Requests beyond `MAX_FORWARDED` wait for one.
     in_flight: Semaphore,
     /// `controller.socket.timeout.ms`.
     request_timeout: Duration,
@@ -67,7 +67,8 @@ pub enum ControllerError {
     Unreachable(#[from] io::Error),
 }
 
-/// Sends requests of one type to the active controller. Tasks use this trait instead of all of [`Controllers`].
+/// Sends requests of one type to the active controller. Tasks that need nothing else from [`Controllers`] use this
+/// trait.
 pub trait ControllerChannel<R: ClientRequest>: Send + Sync {
     /// Sends a request to the active controller, without retries: see [`Controllers::call`].
     ///
@@ -111,7 +112,7 @@ enum ForwardResult {
 
 impl Controllers {
     /// Creates the channel. `local` is this node's own controller, `status` tracks the active controller, and `images`
-    /// the metadata applied on this node.
+    /// tracks the metadata applied on this node.
     pub fn new(
         node_id: NodeId,
         local: Arc<ControllerNode>,
@@ -158,8 +159,8 @@ impl Controllers {
         self.published.send_if_modified(|before| std::mem::replace(before, end) != end);
     }
 
-    /// Waits up to 15 s for `condition` to hold. It is called with the published end offset, at once and each time this
-    /// broker publishes metadata.
+    /// Waits up to 15 s for `condition` to hold. It is called with the published end offset: first immediately, then
+    /// each time this broker publishes metadata.
     pub async fn until_published(&self, mut condition: impl FnMut(Offset) -> bool) {
         let mut published = self.published.subscribe();
         let _ = host::task::timeout(PUBLISH_TIMEOUT, published.wait_for(|end| condition(*end))).await;
@@ -189,7 +190,7 @@ impl Controllers {
         }
     }
 
-    /// Handles a client's request at the active controller, and returns its response.
+    /// Passes a client's request to the active controller, and returns the controller's response.
     pub async fn forward<R: Request + Clone>(
         &self,
         context: &Context,
@@ -237,8 +238,8 @@ impl Controllers {
         }
     }
 
-    /// Forwards a request if another node is the active controller. Retries until the timeout or a permanent error;
-    /// then this node's own controller handles it, and responds with NOT_CONTROLLER.
+    /// Forwards a request if another node is the active controller. Retries until the timeout or a permanent error.
+    /// After that, the request is left to this node's own controller, which responds with NOT_CONTROLLER.
     async fn forward_to_remote<R: Request>(&self, context: &Context, request: &R) -> ForwardResult {
         let deadline = host::clock::monotonic().plus(self.request_timeout);
         loop {
@@ -261,7 +262,7 @@ impl Controllers {
                 }
             }
             if host::clock::monotonic() >= deadline {
-                tracing::warn!("rejecting a request: no controller responds");
+                tracing::warn!("rejecting a request: no controller responded in time");
                 return ForwardResult::Local;
             }
             self.pause_until(deadline).await;
@@ -334,7 +335,7 @@ impl Controllers {
     }
 }
 
-/// Wraps a client's request, with the client's principal and address.
+/// Wraps a client's request in an Envelope, with the client's principal and address.
 pub fn envelope<R: Request>(context: &Context, request: &R) -> Result<EnvelopeRequest, String> {
     let session = context.session();
     let peer = match session.peer {

@@ -1,7 +1,7 @@
 //! The controller side of a node (`ControllerServer`), and the channel from any node to the active controller.
 //!
-//! - [`ControllerService`] serves the controller's listeners. It passes Kafka's APIs to the [`ControllerNode`], which
-//!   submits them to the quorum, and messages of other voters to the quorum itself.
+//! - [`ControllerService`] serves the controller's listeners. It passes Kafka requests to the [`ControllerNode`], which
+//!   submits them to the quorum. Raft messages from other voters go directly to the quorum.
 //! - [`Controllers`] sends requests to the active controller, on this node or another one.
 //! - [`BrokerLivenessMonitor`] and [`ControllerRegistration`] run beside each controller.
 //! - [`VoterTransport`] and [`MetadataFetcher`] are the quorum's connections to other controllers, at the [`Addresses`]

@@ -27,7 +27,7 @@ pub struct BrokerLivenessMonitor {
 }
 
 impl BrokerLivenessMonitor {
-    /// Starts the tasks. Evidence of dead brokers and ticks are only sent while this node is the active controller. The
+    /// Starts the tasks. They send ticks and report dead brokers only while this node is the active controller. The
     /// broker `node_id` is not watched: it is this process.
     pub fn start(quorum: Arc<Quorum>, node_id: NodeId, tasks: &Essential) -> Self {
         let (stop, stopped) = oneshot::channel();
@@ -44,8 +44,8 @@ impl BrokerLivenessMonitor {
     }
 }
 
-/// Every controller watches the brokers, so that a new active controller knows which of them died with its predecessor:
-/// a process may be both broker and controller.
+/// Every controller watches the brokers, so that a new active controller already knows if a broker died together with
+/// the previous active controller. This happens when one process has both roles.
 async fn run(quorum: Arc<Quorum>, node_id: NodeId, mut stopped: oneshot::Receiver<()>) {
     let mut probes = Probes::new(quorum.clone(), node_id);
     tokio::select! {

@@ -1,7 +1,7 @@
 //! Classic groups, whose leader computes the assignment (`ClassicGroup`).
 //!
-//! A group with members or pending members is a [`ClassicGroup`]: soft state that holds more than the record of its
-//! last generation. Any other classic group exists only as its record.
+//! A group with members or pending members is a [`ClassicGroup`]: soft state, which is kept only in memory and holds
+//! more than the record of the group's last generation does. Any other classic group exists only as its record.
 //!
 //! States and transitions:
 //!
@@ -31,7 +31,7 @@ pub(crate) use group::{ClassicGroup, GroupState};
 pub(crate) use member::Member;
 
 /// The maximum time that a new member's first JoinGroup stays parked, regardless of its session timeout. A parked
-/// member sends no heartbeats, so this limit removes it if its client is gone
+/// member sends no heartbeats, so without this limit it could stay in the group long after its client is gone
 /// (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1000;
 

@@ -4,7 +4,7 @@
 //! topic bumps the group epoch. For a new group epoch a target assignment is computed. Each member then reconciles
 //! towards its target in steps: it revokes partitions before they are assigned to other members.
 //!
-//! A heartbeat runs through these steps: `session` opens a `Draft` of the group, `heartbeat` updates the member,
+//! A heartbeat runs through these modules: `session` opens a `Draft` of the group, `heartbeat` updates the member,
 //! `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` takes the member's next
 //! step, and `session` writes the draft's records.
 

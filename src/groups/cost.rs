@@ -1,8 +1,8 @@
-//! Estimates which decisions are too slow to run on the network threads.
+//! Estimates which events take too long to handle on the network threads.
 
 use crate::{CommitTopic, Event, Group, Groups, Request, State};
 
-/// Maximum number of members, offsets or groups in a decision that may run on a network thread.
+/// An event that involves more members, offsets or groups than this is too slow for a network thread.
 const MANY: usize = 100;
 
 /// Maximum size of a JoinGroup's metadata that may be decoded on a network thread.

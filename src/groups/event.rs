@@ -19,8 +19,8 @@ pub enum Event {
     },
     /// The partition is loaded: the sessions of all members start. Sent once, before any request.
     Loaded,
-    /// The deadline returned by [`crate::Groups::next_deadline`] has passed. Handles one timer; the next may be due
-    /// already.
+    /// The deadline returned by [`crate::Groups::next_deadline`] has passed. Each tick handles one timer, so another
+    /// tick may be due immediately.
     Tick,
     /// The result of [`crate::Effect::RefreshRegexes`].
     RegexesResolved(ResolvedRegexes),
@@ -28,15 +28,15 @@ pub enum Event {
     ClusterView(Arc<ClusterView>),
     /// Topics were deleted, so their committed offsets are deleted too.
     TopicsDeleted(Vec<(TopicName, TopicId)>),
-    /// Deletes the offsets of topics whose [`Event::TopicsDeleted`] had no effect: the coordinator was loading, or could
-    /// not write. Sent once after the load.
+    /// Deletes the offsets of topics whose [`Event::TopicsDeleted`] had no effect because the coordinator was loading
+    /// or could not write. Sent once after the load.
     DeleteOrphanedOffsets,
     /// Deletes expired and orphaned offsets, and groups that are left empty. Sent every
     /// `offsets.retention.check.interval.ms`.
     Expire,
 }
 
-/// Identifies a request until its response is sent. The caller assigns it.
+/// Identifies a request until its response is sent. The caller chooses the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Token(pub u64);
 

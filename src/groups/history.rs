@@ -12,7 +12,7 @@ use crate::{Decision, GroupId};
 
 /// The maximum number of events of a group.
 const MAX_EVENTS: usize = 50;
-/// The maximum length of a client-supplied string, in bytes.
+/// The maximum length of a string in an event, in bytes. Longer strings are truncated.
 const MAX_TEXT: usize = 400;
 /// The maximum size of all events of a coordinator, in bytes.
 const MAX_BYTES: usize = 1 << 20;
@@ -21,7 +21,7 @@ const EVENT_BYTES: usize = 250;
 /// The maximum number of topics listed in an event.
 const MAX_TOPICS: usize = 5;
 
-/// The reason for the removal of a member without heartbeats.
+/// The reason for the removal of a member whose session expired.
 pub(crate) const SESSION_EXPIRED: &str = "was removed: it sent no heartbeat within its session timeout";
 /// The reason for the removal of a member that did not take part in a rebalance.
 pub(crate) const NOT_REJOINED: &str = "was removed: it did not rejoin within the rebalance timeout";
@@ -30,7 +30,7 @@ pub(crate) const NOT_SYNCED: &str = "was removed: it sent no SyncGroup within th
 
 /// The reason for the removal of a member that did not revoke its partitions in time.
 pub(crate) const NOT_REVOKED: &str = "was removed: it did not revoke its partitions within the rebalance timeout";
-/// The reason for the new member id of a static member.
+/// The reason recorded when a static member rejoins with a new member id.
 pub(crate) const STATIC_MEMBER_RETURNED: &str = "returned as a static member, with a new member id";
 
 /// The placeholder member for events that no member caused.
@@ -49,7 +49,7 @@ pub(crate) struct Histories {
     decision: u64,
     /// The size of all events in bytes.
     bytes: usize,
-    /// The first entry of each history: when it starts, and why earlier events are missing.
+    /// The first entry of each history: when the history starts, and why earlier events are missing.
     start: GroupEvent,
 }
 
@@ -89,8 +89,8 @@ impl Histories {
         }
     }
 
-    /// Returns the events of a group, oldest first. Unless the group has reached [`MAX_EVENTS`], they are preceded by
-    /// an entry that marks the start of the recorded history.
+    /// Returns the events of a group, oldest first. Unless the group has reached [`MAX_EVENTS`], the events are
+    /// preceded by an entry that marks the start of the recorded history.
     pub(crate) fn of(&self, group: &str) -> Vec<GroupEvent> {
         let numbers = self.groups.get(group);
         let events = numbers.into_iter().flatten().filter_map(|number| self.events.get(number));

@@ -65,7 +65,7 @@ pub type MemberId = Arc<str>;
 
 /// The coordinator of one partition of `__consumer_offsets` (`GroupCoordinatorShard`, `GroupMetadataManager`).
 ///
-/// Its fields are soft state: they are lost with the leadership and rebuilt at [`Event::Loaded`].
+/// Its fields are soft state: they are lost when the partition's leader changes, and rebuilt at [`Event::Loaded`].
 pub struct Groups {
     settings: Settings,
     cluster: Arc<ClusterView>,
@@ -92,8 +92,8 @@ impl Groups {
         }
     }
 
-    /// Returns when the next [`Event::Tick`] is due, if no other event comes first. Changes with each event; a time in
-    /// the past means now.
+    /// Returns when the next [`Event::Tick`] is due, if no other event comes first. Any event can change the deadline.
+    /// If it is in the past, a tick is due immediately.
     pub fn next_deadline(&self) -> Option<Timestamp> {
         self.timers.next()
     }
@@ -120,7 +120,7 @@ pub(crate) struct Decision {
     pub(crate) effects: Vec<Effect>,
     /// The events for the histories of groups.
     pub(crate) events: Vec<(GroupId, GroupEvent)>,
-    /// The wall clock, for timestamps in records. Deadlines use `now`.
+    /// The wall-clock time, for timestamps in records. Deadlines use the steady clock, which handlers receive as `now`.
     pub(crate) wall: Timestamp,
 }
 
@@ -181,8 +181,8 @@ impl Machine for Groups {
     fn is_query(event: &Event) -> bool {
         let Event::Request { request, .. } = event else { return false };
         match request {
-            // A `require_stable` fetch is not a query: it must see transactional offsets as soon as they are written,
-            // even before they are replicated (KIP-447).
+            // Queries read only committed state. A `require_stable` fetch is not a query, because it must see
+            // transactional offsets as soon as they are written, even before they are replicated (KIP-447).
             Request::OffsetFetch(fetch) => !fetch.require_stable,
             Request::DescribeGroup(_)
             | Request::ListGroups(_)
@@ -204,8 +204,9 @@ impl Machine for Groups {
     }
 }
 
-/// Returns the scope of an event: the members of one group, or its offsets. The two are separate, so that heartbeats
-/// and joins do not wait for offset commits to replicate.
+/// Returns the scope of an event, which determines the uncommitted records that its responses wait for. A group's
+/// members and its offsets are separate scopes, so that heartbeats and joins do not wait for offset commits to
+/// replicate.
 fn scope(event: &Event) -> Scope {
     let request = match event {
         Event::Request { request, .. } => request,

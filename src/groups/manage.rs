@@ -58,7 +58,7 @@ impl Groups {
         ListedGroup { group: id.to_string(), protocol_type, state: state.to_owned(), group_type: group.type_name() }
     }
 
-    /// Handles DeleteGroups: deletes a group without members, with all its offsets.
+    /// Handles DeleteGroups: deletes a group and all its offsets, provided that the group is empty.
     pub(crate) fn delete_group_if_empty(&mut self, state: &State, id: &str, out: &mut Decision) -> ErrorCode {
         let Some((id, group)) = state.groups.get_key_value(id) else { return ErrorCode::GroupIdNotFound };
         if !self.is_empty(id, group) {

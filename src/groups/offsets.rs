@@ -24,11 +24,11 @@ pub struct CommittedOffset {
     pub metadata: Arc<str>,
     /// The time of the commit.
     pub committed_at: Timestamp,
-    /// The expiry time, if an old client set a retention.
+    /// The expiry time, if the client set a retention time (OffsetCommit v2 to v4).
     pub expires_at: Option<Timestamp>,
-    /// The topic id; zero if unknown at the commit.
+    /// The topic id; zero if it was unknown at commit time.
     pub topic_id: TopicId,
-    /// The position of its record among all offset records: of two commits, the later record wins.
+    /// The position of this commit among all offset records. Of two commits for a partition, the later one wins.
     sequence: u64,
 }
 

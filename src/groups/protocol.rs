@@ -30,7 +30,7 @@ schema! {
 }
 
 impl ConsumerProtocolSubscription {
-    /// Returns the topics of a subscription, which are at the same position in all versions; `None` if it is malformed.
+    /// Returns the topics of a subscription, or `None` if it is malformed. The topics come first in every version.
     pub(crate) fn topics_of(bytes: &Bytes) -> Option<Vec<TopicName>> {
         let mut bytes = bytes.clone();
         bytes.try_get_i16().ok()?; // Skip the version.
@@ -39,8 +39,8 @@ impl ConsumerProtocolSubscription {
 }
 
 impl ConsumerProtocolAssignment {
-    /// Returns the partitions of an assignment, which are at the same position in all versions; `None` if the bytes are
-    /// malformed, or empty as they are for a member without an assignment.
+    /// Returns the partitions of an assignment, or `None` if the bytes are malformed or empty (as for a member without
+    /// an assignment). The partitions come first in every version.
     pub fn partitions_of(bytes: &Bytes) -> Option<Vec<TopicPartition>> {
         let mut bytes = bytes.clone();
         bytes.try_get_i16().ok()?; // Skip the version.

@@ -18,7 +18,7 @@ pub enum RecordError {
     /// The key is malformed.
     #[error("the key of a {name} cannot be read: {source}")]
     Key {
-        /// Kafka's name of the key.
+        /// The name of the key's schema in Kafka.
         name: &'static str,
         /// The decoding error.
         source: DecodeError,
@@ -26,7 +26,7 @@ pub enum RecordError {
     /// The value is malformed, or of an unsupported version.
     #[error("the value of a {name} version {version} cannot be read: {source}")]
     Value {
-        /// Kafka's name of the value.
+        /// The name of the value's schema in Kafka.
         name: &'static str,
         /// Its version.
         version: i16,
@@ -61,10 +61,10 @@ macro_rules! records {
         #[derive(Clone, PartialEq)]
         pub enum Record {
             $( $(#[$doc])* $name($key, Option<$value>), )*
-            /// A pending offset, committed once its transaction is.
+            /// A pending offset, which takes effect when its transaction commits.
             TxnOffsetCommit(ProducerIdAndEpoch, OffsetCommitKey, OffsetCommitValue),
-            /// The end of a producer's transaction: true to commit, false to abort; and the transaction coordinator's
-            /// epoch.
+            /// The end of a producer's transaction. The fields are the producer, the result (true to commit, false to
+            /// abort) and the transaction coordinator's epoch.
             EndTransaction(ProducerIdAndEpoch, bool, i32),
         }
 

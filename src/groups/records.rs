@@ -1,4 +1,4 @@
-//! Schemas of the records of `__consumer_offsets` that are read and written here, in the notation of
+//! Schemas of the records of `__consumer_offsets` that this crate reads and writes, in the notation of
 //! [`wire::schema`](mod@wire::schema).
 //!
 //! Key and value have the same type number; a missing value is a tombstone.

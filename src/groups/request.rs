@@ -1,7 +1,8 @@
 //! Requests to a coordinator, independent of API versions. Each concerns one group: the caller splits a request for
 //! several groups and merges the responses.
 //!
-//! Strings and bytes are kept as long as the member exists, so they should not be slices of larger buffers.
+//! The coordinator keeps a member's strings and bytes for as long as the member exists. They should not be slices of
+//! larger buffers, which would then stay in memory too.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -50,7 +51,7 @@ pub enum Request {
 }
 
 /// ConsumerGroupHeartbeat (KIP-848): a member joins, reports its subscription and its partitions, or leaves. Validate
-/// it with [`ConsumerGroupHeartbeat::check`] first.
+/// the request with [`ConsumerGroupHeartbeat::check`] first.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerGroupHeartbeat {
     /// The group.
@@ -63,7 +64,7 @@ pub struct ConsumerGroupHeartbeat {
     pub instance: Option<String>,
     /// The member's rack, if the client sends one.
     pub rack: Option<String>,
-    /// The time that the member has to revoke partitions, in milliseconds; -1 if unchanged.
+    /// How long the member may take to revoke partitions, in milliseconds; -1 if unchanged.
     pub rebalance_timeout_ms: i32,
     /// The subscribed topic names; `None` if unchanged.
     pub topics: Option<Vec<TopicName>>,
@@ -133,10 +134,10 @@ pub struct JoinGroup {
     pub client_host: String,
     /// The session timeout, in milliseconds.
     pub session_timeout_ms: i32,
-    /// The time that the member has to rejoin in a rebalance, in milliseconds; the session timeout for clients that do
-    /// not send it.
+    /// How long the member may take to rejoin in a rebalance, in milliseconds. JoinGroup v0 lacks this field and uses
+    /// the session timeout instead.
     pub rebalance_timeout_ms: i32,
-    /// The protocol type: `consumer`, `connect`.
+    /// The protocol type, such as `consumer` or `connect`.
     pub protocol_type: String,
     /// The supported protocols, in the order of preference.
     pub protocols: Vec<Protocol>,
@@ -223,17 +224,17 @@ pub struct MemberIdentity {
 pub struct DescribeGroup {
     /// The group.
     pub group: String,
-    /// True if the client supports GROUP_ID_NOT_FOUND here (version 6 and later); others receive a group in state
-    /// `Dead`.
+    /// True if the client supports GROUP_ID_NOT_FOUND here (version 6 and later); older clients receive a group in
+    /// state `Dead`.
     pub knows_missing_groups: bool,
 }
 
 /// ListGroups for the groups of this partition.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListGroups {
-    /// Return only groups in these states, in lower case; all if empty.
+    /// The states to filter by, in lower case. An empty set matches all groups.
     pub(crate) states: Arc<BTreeSet<String>>,
-    /// Return only groups of these types, in lower case; all if empty (KIP-848).
+    /// The group types to filter by, in lower case (KIP-848). An empty set matches all groups.
     pub(crate) types: Arc<BTreeSet<String>>,
 }
 
@@ -260,7 +261,7 @@ pub struct OffsetCommit {
     pub generation: i32,
     /// True if the client supports GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-848, version 9 and later).
     pub knows_epochs: bool,
-    /// The retention of the offsets in milliseconds, which only old clients send.
+    /// The retention time of the offsets, in milliseconds. Only OffsetCommit v2 to v4 can set it.
     pub retention_ms: Option<i64>,
     /// The offsets.
     pub topics: Vec<CommitTopic>,
@@ -281,7 +282,7 @@ pub struct TxnOffsetCommit {
     pub generation: i32,
     /// The offsets.
     pub topics: Vec<CommitTopic>,
-    /// The check that the log applies at the append, as determined by the transaction's verification (KIP-890).
+    /// The check that the log applies when it appends the offsets. It comes from transaction verification (KIP-890).
     pub check: TransactionCheck,
 }
 

@@ -12,7 +12,7 @@ pub enum Response {
     JoinGroup(JoinGroupResult),
     /// The member's assignment, or an error.
     SyncGroup(SyncGroupResult),
-    /// The error code, which also signals a rebalance.
+    /// The error code. REBALANCE_IN_PROGRESS tells the member to rejoin.
     Heartbeat(ErrorCode),
     /// The result for each member, in the order of the request, or an error for the whole request.
     LeaveGroup(Result<Vec<LeaveMemberResult>, ErrorCode>),
@@ -43,7 +43,7 @@ pub enum Response {
 /// The generation of a classic group that a member has joined (`JoinGroupResponse`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct JoinGroupResult {
-    /// The error code. If it is set, only the member id is meaningful.
+    /// The error code. On an error, only the member id is meaningful.
     pub error: ErrorCode,
     /// The member id.
     pub member: String,
@@ -169,16 +169,16 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// The group's state.
     pub state: String,
-    /// The group type: `classic`, `consumer`.
+    /// The group type: `classic` or `consumer`.
     pub group_type: &'static str,
 }
 
-/// An offset that was rejected while others were committed.
+/// An offset that was rejected individually, without failing the rest of the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RejectedOffset {
-    /// The index of the topic in the request.
+    /// The position of the topic in the request.
     pub topic: usize,
-    /// The index of the partition in the request's topic.
+    /// The position in that topic's list of partitions (not the partition number).
     pub partition: usize,
     /// The error code.
     pub error: ErrorCode,

@@ -1,5 +1,5 @@
-//! Reverts members and timers when the offsets topic rejects records (`CoordinatorRuntime` reverts its snapshots, and
-//! retries a timer's operation after 500 ms).
+//! Reverts members and timers when the offsets topic rejects records. In the same situation, Kafka's
+//! `CoordinatorRuntime` reverts to a snapshot, and retries a timer's operation after 500 ms.
 
 use std::collections::BTreeSet;
 

@@ -11,8 +11,8 @@ pub struct Settings {
     pub initial_rebalance_delay_ms: i32,
     /// `group.max.size`: the maximum number of members of a classic group.
     pub max_size: i32,
-    /// `offset.metadata.max.bytes`: the maximum length of a committed offset's metadata, in UTF-16 code units as Kafka
-    /// counts.
+    /// `offset.metadata.max.bytes`: the maximum length of a committed offset's metadata. As in Kafka, the length is
+    /// counted in UTF-16 code units.
     pub offset_metadata_max_bytes: i32,
     /// `offsets.retention.minutes`, in milliseconds.
     pub offsets_retention_ms: i64,

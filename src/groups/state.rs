@@ -19,10 +19,10 @@ pub struct State {
 /// A group, by its type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Group {
-    /// The group leader computes the assignment. Also a "simple" group, which has only offsets, never had a member and
-    /// has no protocol type.
+    /// A group whose leader computes the assignment. This variant also represents a "simple" group, which has only
+    /// offsets, never had a member and has no protocol type.
     Classic(Arc<GroupMetadataValue>),
-    /// The coordinator computes the assignment (KIP-848).
+    /// A group whose assignment the coordinator computes (KIP-848).
     Consumer(ConsumerGroup),
 }
 
@@ -64,8 +64,8 @@ impl State {
     }
 
     /// Applies a record of a consumer group. Unless it is a tombstone, the record creates the group if it is missing,
-    /// or replaces a classic group: after compaction, offset commits may precede the group's own records, and replaying
-    /// them creates a simple classic group.
+    /// or replaces a classic group. Replacing is needed because, after compaction, offset commits may precede the
+    /// group's own records, and replaying those commits creates a simple classic group.
     fn replay_consumer(&mut self, record: &Record) {
         let Some((id, tombstone)) = ConsumerGroup::of(record) else { return };
         if matches!(self.groups.get(id), Some(Group::Consumer(_))) {

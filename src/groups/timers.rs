@@ -6,7 +6,7 @@ use model::Timestamp;
 
 use crate::{GroupId, MemberId};
 
-/// A timer of a group. Each is set at most once per group.
+/// A timer of a group. A group has at most one running instance of each.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
     /// The rebalance timeout for the join phase of a classic group.
@@ -24,11 +24,11 @@ pub enum Timer {
 }
 
 impl Timer {
-    /// The smallest value, to iterate over all timers of a group.
+    /// The timer that sorts first, where a range over all timers of a group starts.
     const FIRST: Self = Self::Join;
 }
 
-/// The running timers. Setting, cancelling and finding the next one is O(log n).
+/// The running timers. Setting a timer, cancelling one and finding the earliest each take O(log n).
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     by_group: BTreeMap<(GroupId, Timer), Timestamp>,

@@ -1,5 +1,5 @@
 //! Clocks (Kafka's `Time`): the wall clock for records, the monotonic clock for deadlines, and a steady clock that
-//! tracks the wall clock without jumping. Each node has its own, see [`System`](crate::system::System).
+//! tracks the wall clock without jumping. Each node has its own clocks; see [`System`](crate::system::System).
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -26,8 +26,8 @@ pub fn uptime() -> Timestamp {
 }
 
 /// Returns the wall clock without its jumps: for deadlines of clients and brokers, which must not all expire because
-/// the clock was set or the machine was suspended. It advances with the monotonic clock, and slews towards the wall
-/// clock by running up to 10% faster or slower.
+/// the system time was changed or the machine was suspended. It advances with the monotonic clock, and slews towards
+/// the wall clock by running up to 10% faster or slower.
 pub fn steady() -> Timestamp {
     steady_and_wall().0
 }
@@ -162,17 +162,17 @@ mod tests {
         let reading = SteadyReading { steady: Timestamp(1_000_000), uptime: Timestamp(0) };
         let show =
             |reading: SteadyReading, wall: i64, uptime: i64| reading.advanced(Timestamp(wall), Timestamp(uptime));
-        assert_eq!(show(reading, 1_000_500, 500).steady, Timestamp(1_000_500), "both clocks advance alike");
+        assert_eq!(show(reading, 1_000_500, 500).steady, Timestamp(1_000_500), "both clocks should advance alike");
         let ahead = show(reading, 1_900_500, 500);
-        assert_eq!(ahead.steady, Timestamp(1_000_550), "the wall clock was set ahead");
+        assert_eq!(ahead.steady, Timestamp(1_000_550), "the clock should run 10% faster after a jump ahead");
         assert_eq!(show(ahead, 1_901_500, 1_500).steady, Timestamp(1_001_650));
-        assert_eq!(show(reading, 100_500, 500).steady, Timestamp(1_000_450), "the wall clock was set back");
+        assert_eq!(show(reading, 100_500, 500).steady, Timestamp(1_000_450), "the clock should run 10% slower");
         assert_eq!(
             show(reading, 1_000_520, 500).steady,
             Timestamp(1_000_520),
-            "a small difference is corrected at once"
+            "a small difference should be corrected at once"
         );
-        assert_eq!(show(reading, 0, 0).steady, reading.steady, "the steady clock never goes back");
+        assert_eq!(show(reading, 0, 0).steady, reading.steady, "the steady clock should never go back");
     }
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
         let later = start.plus_ms(250);
         assert!(later > start);
         assert_eq!((later.ms_since(start), start.ms_since(later)), (250, 0));
-        assert!(start.plus_ms(u64::MAX) > later, "an infinite timeout does not overflow");
+        assert!(start.plus_ms(u64::MAX) > later, "an infinite timeout should not overflow");
         assert!(now().0 > 1_600_000_000_000);
     }
 }

@@ -48,9 +48,9 @@ pub fn preferred(addresses: &[SocketAddr]) -> Option<SocketAddr> {
     addresses.iter().find(|address| address.is_ipv4()).or(addresses.first()).copied()
 }
 
-/// Returns the fully qualified name of this machine, as Java finds it (`InetAddress.getCanonicalHostName`): the reverse
-/// lookup of the host name's address, or the address itself if that name does not resolve back to it. The first call
-/// blocks until the resolver responds.
+/// Returns the fully qualified name of this machine, as Java finds it (`InetAddress.getCanonicalHostName`): resolves
+/// the host name to an address, then does a reverse lookup. Returns the address itself if the lookup finds no name that
+/// resolves back to that address. The first call blocks until the resolver responds.
 ///
 /// # Errors
 /// The host name has no address.
@@ -96,12 +96,12 @@ mod tests {
     }
 
     #[test]
-    fn the_advertised_host_is_the_canonical_name_of_java() {
+    fn the_advertised_host_is_the_canonical_name_that_java_would_find() {
         assert_eq!(canonical_of_vm(&[("10.0.0.7", &["vm.example.com", "vm"])]), "vm.example.com");
         assert_eq!(canonical_of_vm(&[("127.0.0.1", &["localhost"]), ("127.0.0.1", &["vm"])]), "localhost");
         assert_eq!(canonical_of_vm(&[("::1", &["six", "vm"]), ("10.0.0.7", &["four", "vm"])]), "four");
         let moved = |name: &str| Ok(vec![([10, 0, 0, if name == "vm" { 7 } else { 8 }], 0).into()]);
         let name = canonical("vm", moved, |_| Some("old".to_owned())).unwrap();
-        assert_eq!(name, "10.0.0.7", "`old` has another address now");
+        assert_eq!(name, "10.0.0.7", "a name that resolves to another address should be ignored");
     }
 }

@@ -1,4 +1,4 @@
-//! Random values from the operating system. A simulated node draws them from a seed instead, see
+//! Random values from the operating system. A simulated node uses a seeded generator instead; see
 //! [`System`](crate::system::System).
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,7 +2,7 @@
 //!
 //! A program has one node and uses the operating system's clocks and random numbers. A simulation runs several nodes in
 //! one process, each on a [`System`] of its own. Whatever a node starts through [`crate::task`] inherits its system, as
-//! a child process inherits the environment, so [`crate::clock`] and [`crate::random`] need no argument for it.
+//! a child process inherits the environment, so [`crate::clock`] and [`crate::random`] need no `System` argument.
 
 #[cfg(test)]
 mod tests;

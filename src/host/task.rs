@@ -36,8 +36,8 @@ pub fn busy_time() -> Vec<Duration> {
     (0..metrics.num_workers()).map(|worker| metrics.worker_total_busy_duration(worker)).collect()
 }
 
-/// Starts a task on the runtime. A panic in it is visible only through the handle: start long-lived tasks that nothing
-/// awaits as a [`Worker`], or with [`Essential::spawn`] or [`restart_on_panic`].
+/// Starts a task on the runtime. A panic in it is visible only through the handle: for a long-lived task that is never
+/// awaited, use a [`Worker`], [`Essential::spawn`] or [`restart_on_panic`].
 #[allow(clippy::disallowed_methods, reason = "the task inherits its system")]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
@@ -57,8 +57,8 @@ where
     tokio::task::spawn_blocking(system::inherit_call(call)).await
 }
 
-/// Runs a future on the runtime's blocking pool, to completion even if the caller stops waiting. Unlike a task, it need
-/// not be [`Send`]. An error means that it panicked or the runtime is shutting down.
+/// Runs a future on the runtime's blocking pool, to completion even if the caller stops waiting. Unlike a task, the
+/// future need not be [`Send`]. An error means that it panicked or the runtime is shutting down.
 pub async fn detached<T, F, M>(make: M) -> Result<T, JoinError>
 where
     T: Send + 'static,
@@ -79,8 +79,8 @@ where
 }
 
 /// Calls `work` on every item with up to `threads` threads, the caller's included, and returns the results in the order
-/// of the items. Threads take items one by one, so a slow one does not delay the others
-/// (`num.recovery.threads.per.data.dir`). If `work` panics, so does this call, once all threads have finished.
+/// of the items. Threads take items one by one, so a slow item does not delay the others. If `work` panics, so does
+/// this call, once all threads have finished.
 pub fn parallel<I, T, F>(name: &str, threads: NonZeroUsize, items: Vec<I>, work: F) -> Vec<T>
 where
     I: Send,
@@ -122,8 +122,8 @@ pub fn sleep_until(deadline: Instant) -> Sleep {
     tokio::time::sleep_until(deadline.0)
 }
 
-/// Waits for a future until a deadline. After the deadline it fails even if the future is ready: a loop that handles
-/// one event after the other must end in time, however fast events arrive.
+/// Waits for a future until a deadline. If the deadline has already passed, the call fails even if the future is ready:
+/// a loop that handles one event after the other must end in time, however fast events arrive.
 pub async fn timeout_at<F: Future>(deadline: Instant, future: F) -> Result<F::Output, Elapsed> {
     if monotonic() >= deadline {
         return tokio::time::timeout_at(deadline.0, std::future::pending()).await;
@@ -140,7 +140,7 @@ mod tests {
         let deadline = monotonic().plus_ms(20);
         let mut events = 0;
         while timeout_at(deadline, std::future::ready(())).await.is_ok() {
-            assert!(deadline.elapsed_ms() < 5_000, "{events} events after the deadline");
+            assert!(deadline.elapsed_ms() < 5_000, "the loop should have ended, but ran for {events} events");
             events += 1;
         }
         assert!(events > 0);

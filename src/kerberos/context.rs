@@ -8,7 +8,7 @@ use security::KerberosLogin;
 
 use crate::{KerberosError, credential};
 
-/// The security context of one side.
+/// The security context of the server or of the client.
 pub(crate) enum Context {
     Server(ServerCtx),
     Client(ClientCtx),

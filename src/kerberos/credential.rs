@@ -13,7 +13,7 @@ use crate::KerberosError;
 
 /// The OID of the principal name type (`GSS_KRB5_NT_PRINCIPAL_NAME`).
 const PRINCIPAL_NAME: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01";
-/// The object id of Kerberos 5 (`gss_mech_krb5`).
+/// The OID of the Kerberos 5 mechanism (`gss_mech_krb5`).
 const KERBEROS: &[u8] = b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02";
 
 /// Returns the acceptor credential, which verifies the tickets of clients.
@@ -60,8 +60,9 @@ fn acquire_from(principal: &str, usage: u32, store: &[(&CStr, CString)]) -> Resu
         c::GSS_S_COMPLETE => Ok(()),
         major => Err(Error { major: MajorFlags::from_bits_retain(major), minor }),
     };
-    // SAFETY: all pointers are null or point to values that live until the end of this function, and the library only
-    // reads those that were `const`. The name is released once; the credential belongs to the returned value alone.
+    // SAFETY: all pointers are null or point to values that live until the end of this function, and the library never
+    // writes through those that were cast from `const`. The name is released once; the credential belongs to the
+    // returned value alone.
     unsafe {
         let major = c::gss_import_name(&raw mut minor, &raw mut principal, &raw mut name_type, &raw mut name);
         complete(major, minor)?;

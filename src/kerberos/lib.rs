@@ -1,4 +1,4 @@
-//! Kerberos logins: the SASL mechanism GSSAPI (RFC 4752), for both sides.
+//! Kerberos logins: the SASL mechanism GSSAPI (RFC 4752), for both server and client.
 //!
 //! - [`SaslServer`] evaluates the tokens of a client, and returns its principal.
 //! - [`SaslClient`] produces the tokens with which this node authenticates to another.

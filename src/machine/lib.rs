@@ -1,8 +1,8 @@
 //! Replicated state machines: the common shape of every coordinator and of the controller.
 //!
 //! A [`Machine`] handles events: it returns records and effects, and its state changes only by replaying records.
-//! A [`Shard`] drives one machine on the leader of its log; its module describes the call order. [`transcript`] is the
-//! test kit.
+//! A [`Shard`] drives one machine on the leader of its log; `shard.rs` describes the order in which to call its
+//! methods. [`transcript`] is the test kit.
 //!
 //! Architecture invariant: nothing in this crate, nor in a crate that implements [`Machine`], reads a clock, draws a
 //! random number, spawns a task or touches a socket.
@@ -19,7 +19,7 @@ use model::{Offset, Timestamp};
 
 pub use shard::{Append, Effects, Output, RejectedAppend, Shard};
 
-/// A replicated state machine: it handles events, and its durable state changes only by its records.
+/// A replicated state machine: it handles events, and its durable state changes only by replaying records.
 pub trait Machine {
     /// The durable state. `Clone` is a snapshot, so it must be cheap: persistent maps, not `Vec`s.
     type State: Clone + Default;
@@ -55,8 +55,8 @@ pub trait Machine {
         false
     }
 
-    /// Returns the part of the state that a record of an earlier leader changed. Responses in this scope wait for the
-    /// commit of the record; see [`Shard::with_uncommitted`].
+    /// Returns the part of the state that a record changes. Called for records written by an earlier leader. Responses
+    /// in this scope wait for the commit of the record; see [`Shard::with_uncommitted`].
     fn record_scope(record: &Self::Record) -> Scope {
         let _ = record;
         Scope::All
@@ -67,7 +67,7 @@ pub trait Machine {
     fn replay(state: &mut Self::State, record: &Self::Record);
 }
 
-/// Readings of the two clocks at an event. They differ while the wall clock is being corrected, or after the host was
+/// Readings of the two clocks at an event. They differ for a while after the system time was changed or the host was
 /// suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clocks {

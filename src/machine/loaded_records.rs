@@ -1,4 +1,4 @@
-//! Records of earlier leaders that a new leader has loaded, and that may not be committed.
+//! Records that a new leader has loaded from the log, and that might still be uncommitted.
 
 use std::collections::BTreeSet;
 

@@ -25,7 +25,7 @@ pub struct Shard<M: Machine> {
     latest: M::State,
     next: Offset,
     high_watermark: Offset,
-    /// Records of earlier leaders that may not be committed.
+    /// Records written by earlier leaders that might still be uncommitted.
     loaded: LoadedRecords,
     /// Appends whose records are not committed, oldest first.
     uncommitted: VecDeque<Uncommitted<M::State>>,
@@ -97,7 +97,7 @@ impl<M: Machine> Shard<M> {
     /// ([`Machine::record_scope`]): effects that depend on them wait until all loaded records are committed.
     ///
     /// Queries do not wait, and read the whole loaded state. The high watermark that a new leader knows is a lower
-    /// bound: the records above it include changes that the previous leader has acknowledged to clients.
+    /// bound: the records above it may include changes that the previous leader has acknowledged to clients.
     #[must_use]
     pub fn with_uncommitted(mut self, high_watermark: Offset, scopes: BTreeSet<Scope>) -> Self {
         self.high_watermark = high_watermark.min(self.next);
@@ -113,7 +113,7 @@ impl<M: Machine> Shard<M> {
     pub fn restore(&mut self, state: M::State, next: Offset) {
         debug_assert!(
             self.uncommitted.is_empty() && next >= self.next,
-            "no decision may be uncommitted while state is loaded"
+            "all decisions should be committed or reverted before the state is restored"
         );
         self.latest = state;
         self.next = next;
@@ -190,7 +190,7 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Lets the machine decide. Returns `Ok` if there are records to append. Otherwise returns `Err` with the effects
-    /// that can be released now, and parks them instead if they depend on uncommitted records.
+    /// that can be released now. Effects that depend on uncommitted records are parked instead.
     fn decide(&mut self, at: EventContext, event: M::Event) -> Result<Outcome<M>, Effects<M>> {
         let is_query = M::is_query(&event);
         let state = match self.uncommitted.front() {
@@ -198,7 +198,7 @@ impl<M: Machine> Shard<M> {
             _ => &self.latest,
         };
         let outcome = self.machine.decide(state, at, event);
-        debug_assert!(!is_query || outcome.records.is_empty(), "a query writes nothing");
+        debug_assert!(!is_query || outcome.records.is_empty(), "a query should write no records");
         if !outcome.records.is_empty() {
             return Ok(outcome);
         }
@@ -227,7 +227,7 @@ impl<M: Machine> Shard<M> {
         self.next = self.next.plus(records.len() as i64);
     }
 
-    /// Advances the high watermark to `offset` (exclusive). Returns the parked effects that are released by it, in
+    /// Advances the high watermark to `offset` (exclusive). Returns the parked effects that are now released, in
     /// order.
     pub fn on_committed(&mut self, offset: Offset) -> Vec<M::Effect> {
         self.high_watermark = self.high_watermark.max(offset.min(self.next));
@@ -262,8 +262,8 @@ impl<M: Machine> Shard<M> {
         self.parked.values().filter_map(|parked| parked.iter().find_map(|one| one.since)).min()
     }
 
-    /// Reverts the last decision after the log rejected its whole `append`. Returns its effects: the caller turns
-    /// responses into errors and drops the rest.
+    /// Reverts the last decision after the log rejected its whole `append`. Returns the decision's effects: the caller
+    /// turns responses into errors and drops the rest.
     pub fn on_append_rejected(&mut self, at: impl Into<Clocks>, append: &Append<M::Record>) -> Vec<M::Effect> {
         let Some(Uncommitted { end, before, .. }) = self.uncommitted.pop_back() else { return vec![] };
         self.latest = before;

@@ -11,7 +11,7 @@ struct Sum;
 /// A machine with one sum per letter. Each letter is its own scope, and an uppercase letter is a query.
 #[derive(Default)]
 struct Letters {
-    /// Letters whose last addition was rejected.
+    /// The letter of each rejected record, in order.
     rejected: Vec<char>,
 }
 
@@ -65,29 +65,29 @@ fn appended(append: &Append<(char, i64)>) -> Result<Offset, RejectedAppend<()>> 
 }
 
 #[test]
-fn a_response_waits_only_for_records_of_its_own_part() {
+fn a_response_waits_only_for_records_in_its_own_scope() {
     let mut shard = Shard::new(Letters::default());
     let mut send = |letter, n| shard.on_event_written(Timestamp(0), (letter, n), appended).unwrap();
     assert!(send('a', 5).is_empty());
     assert_eq!(send('b', 0), ["b0"]);
-    assert!(send('a', 0).is_empty(), "it depends on an uncommitted record");
-    assert_eq!(send('A', 0), ["A0"], "a query reads the committed state at once");
+    assert!(send('a', 0).is_empty(), "the read should wait for the uncommitted records");
+    assert_eq!(send('A', 0), ["A0"], "a query should read the committed state at once");
     assert_eq!(shard.on_committed(Offset(2)), ["a5", "a10"]);
 }
 
 #[test]
-fn a_response_waits_for_loaded_records_of_its_own_part() {
+fn a_response_waits_for_loaded_records_in_its_own_scope() {
     let shard = Shard::resume(Letters::default(), [('a', 5), ('b', 1)].into(), Offset(4));
     let mut shard = shard.with_uncommitted(Offset(1), [Scope::Part('a'.into())].into());
     let mut send = |letter| shard.on_event_written(Timestamp(0), (letter, 0), appended).unwrap();
     assert_eq!(send('b'), ["b1"]);
-    assert!(send('a').is_empty(), "the records may be lost with this leader");
-    assert_eq!(send('A'), ["A5"], "a query reads them at once, since an earlier leader may have committed them");
+    assert!(send('a').is_empty(), "the read should wait, since the loaded records may still be lost");
+    assert_eq!(send('A'), ["A5"], "a query should see the loaded records, which may already be committed");
     assert!(!shard.is_fully_committed() && shard.on_committed(Offset(3)).is_empty());
     assert_eq!(shard.on_committed(Offset(4)), ["a5"]);
     assert_eq!(shard.on_event_written(Timestamp(0), ('a', 0), appended), Ok(vec!["a5".to_owned()]));
     let mut shard = Shard::resume(Sum, 10, Offset(4)).with_uncommitted(Offset(1), [Scope::Independent].into());
-    assert_eq!(shard.on_event(Timestamp(0), 0).effects, ["10 at 4"], "no response depends on independent records");
+    assert_eq!(shard.on_event(Timestamp(0), 0).effects, ["10 at 4"], "independent records should delay no response");
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn parked_effects_time_out_and_their_decisions_stand() {
     assert_eq!(shard.parked_since(), Some(Timestamp(10)));
     assert_eq!(shard.on_timeout(Timestamp(20), |effect| effect != "b1"), ["a1"]);
     assert_eq!(shard.parked_since(), Some(Timestamp(30)));
-    assert_eq!(shard.on_committed(Offset(6)), ["b1", "c1"], "only responses time out");
+    assert_eq!(shard.on_committed(Offset(6)), ["b1", "c1"], "only responses should time out");
     assert_eq!(shard.committed().values().sum::<i64>(), 6);
 }
 
@@ -114,7 +114,7 @@ fn the_machine_reverts_rejected_records() {
     assert_eq!(
         (shard.next_offset(), shard.latest().get(&'b')),
         (Offset(1), Some(&1)),
-        "the first record is in the log"
+        "the record that was written should not be reverted"
     );
     assert_eq!(shard.machine().rejected, ['a', 'a', 'b']);
     let append = shard.on_event(Timestamp(0), ('c', 1)).append.unwrap();
@@ -151,7 +151,7 @@ fn a_partial_commit_releases_the_effects_up_to_it() {
     let _ = shard.on_event(now, 2);
     assert_eq!(shard.on_committed(Offset(1)), ["5 at 0"]);
     assert_eq!((*shard.committed(), *shard.latest()), (5, 7));
-    assert_eq!(shard.on_committed(Offset(9)), ["7 at 1"], "the high watermark cannot pass the log end");
+    assert_eq!(shard.on_committed(Offset(9)), ["7 at 1"], "the high watermark should not pass the log end");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn effects_of_records_committed_at_once_are_released_at_once() {
     let none = |append: &crate::Append<i64>| Ok::<_, RejectedAppend<&str>>(append.base);
     assert_eq!(shard.on_event_written(now, 5, all), Ok(vec!["5 at 0".to_owned()]));
     assert_eq!(shard.on_event_written(now, 2, none), Ok(vec![]));
-    assert_eq!(shard.on_event_written(now, 0, none), Ok(vec![]), "it read an uncommitted record");
+    assert_eq!(shard.on_event_written(now, 0, none), Ok(vec![]), "the read should wait for the uncommitted record");
     assert_eq!((*shard.committed(), *shard.latest(), shard.next_offset()), (5, 7, Offset(2)));
     assert_eq!(
         shard.on_event_written(now, 1, |_| Err(RejectedAppend { written: 0, error: "full" })),
@@ -196,11 +196,7 @@ fn effects_of_records_committed_at_once_are_released_at_once() {
     );
     assert_eq!((*shard.committed(), *shard.latest(), shard.next_offset()), (5, 7, Offset(2)));
     let released = shard.on_event_written(now, 4, all).unwrap();
-    assert_eq!(
-        released,
-        ["7 at 1", "7 at 2", "11 at 2"],
-        "earlier records are committed too, and their effects come first"
-    );
+    assert_eq!(released, ["7 at 1", "7 at 2", "11 at 2"], "the effects of earlier records should be released first");
     assert_eq!((*shard.committed(), *shard.latest()), (11, 11));
 }
 

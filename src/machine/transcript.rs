@@ -81,7 +81,7 @@ const WRAPPERS: &[&str] = &[
     "Timestamp(",
 ];
 
-/// Formats debug text without the names around numbers and optional values: `NodeId(1)` is `1`, `Some("a")` is `"a"`.
+/// Formats a value with `Debug`, but omits common wrappers: `NodeId(1)` becomes `1`, and `Some("a")` becomes `"a"`.
 pub fn terse(value: &impl Debug) -> String {
     let text = format!("{value:?}");
     let mut out = String::new();

@@ -36,7 +36,8 @@ impl Delta {
         *self == Self::default()
     }
 
-    /// Adds the changes that `record` makes to [`Image::visible`] of `before`. Call it before [`Image::replay`].
+    /// Adds the changes that `record` makes to the [visible](Image::visible) part of the image `before`. Call it before
+    /// passing the record to [`Image::replay`].
     ///
     /// The records of a metadata transaction are added all at once when the transaction ends.
     pub fn replay(&mut self, before: &Image, record: &Record) {

@@ -1,8 +1,8 @@
-//! Features and the levels that this version supports (`Feature`, KIP-584, KIP-1022).
+//! Features and the levels that this release supports (`Feature`, KIP-584, KIP-1022).
 
 use crate::MetadataVersion;
 
-/// A feature and its supported levels. A new cluster starts with the highest one.
+/// A feature and its supported levels. A new cluster starts with the highest level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Feature {
     /// The name, such as `metadata.version`.

@@ -17,7 +17,8 @@ use crate::{Image, Partition, Record};
 const MAX_CHANGES: usize = 2_000;
 /// The maximum number of partitions listed per change.
 const MAX_LISTED: usize = 20;
-/// Changes with the same cause within this time are merged, in milliseconds: each leader reports its ISRs separately.
+/// Consecutive changes with the same cause are merged if they fall within this many milliseconds, because each leader
+/// reports its ISRs separately.
 const MERGED_MS: i64 = 1_000;
 
 /// The reason why leaders or ISRs changed, or a change in a node's state.

@@ -43,15 +43,15 @@ pub struct Image {
     pub delegation_tokens: Map<String, Arc<DelegationTokenRecord>>,
     /// The state of a migration from ZooKeeper, in clusters that had one.
     pub zk_migration_state: Option<i8>,
-    /// The image before the open metadata transaction.
+    /// The image as it was when the open metadata transaction began; `None` if none is open.
     before_transaction: Option<Arc<Image>>,
 }
 
 impl Image {
     /// Applies one record.
     ///
-    /// Never fails. A record that contradicts the image, such as a change of an unknown broker or topic, changes
-    /// nothing, so all nodes get the same image from the same records.
+    /// Never fails. A record that contradicts the image, such as a change to an unknown broker or topic, is ignored, so
+    /// all nodes get the same image from the same records.
     pub fn replay(&mut self, record: &Record) {
         match record {
             Record::BeginTransaction(_) => self.begin_transaction(),

@@ -8,7 +8,7 @@ use wire::schema::{DecodeError, EncodeError, Layout, Message, read_varint, write
 use crate::MetadataVersion;
 use crate::records::*;
 
-/// The frame version. Each record starts with it, followed by its type and version.
+/// The frame version. It is the first field of each record, before the record type and the record version.
 const FRAME_VERSION: u32 = 1;
 
 /// An unreadable metadata record.
@@ -23,7 +23,7 @@ pub enum RecordError {
     /// The body is malformed, or of a newer version.
     #[error("a metadata record of type {name} version {version} cannot be read: {source}")]
     Body {
-        /// Kafka's name of the record.
+        /// Kafka's name for the record type.
         name: &'static str,
         /// The version of the record.
         version: u32,
@@ -39,7 +39,7 @@ macro_rules! records {
     ($( $name:ident($record:ident); )*) => {
         /// A metadata record, with one variant for each record type of Kafka 4.3.
         #[derive(Clone, PartialEq)]
-        #[allow(missing_docs)] // Each is documented at its declaration.
+        #[allow(missing_docs)] // Each record type is documented where it is declared.
         pub enum Record {
             $( $name($record), )*
         }

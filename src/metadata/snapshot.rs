@@ -90,8 +90,8 @@ impl Image {
 }
 
 impl Partition {
-    /// Returns the record that creates the partition in its current state. The caller sets topic id and partition
-    /// index.
+    /// Returns the record that creates the partition in its current state. The caller sets the topic id and the
+    /// partition index.
     pub fn to_record(&self) -> PartitionRecord {
         let non_empty = |list: &Vec<NodeId>| (!list.is_empty()).then(|| list.clone());
         PartitionRecord {

@@ -1,4 +1,4 @@
-//! Records compared with Kafka's own bytes, and images with their snapshots.
+//! Tests of record encoding (against Kafka's own bytes), the change history, and images.
 
 mod golden;
 mod history;

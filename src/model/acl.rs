@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-/// Defines an enum with Kafka's numbers and names. Unknown numbers are the variant `Unknown`.
+/// Defines an enum with Kafka's numbers and names. Unknown numbers map to the variant `Unknown`.
 macro_rules! codes {
     ($( #[$doc:meta] )* $name:ident { $( $( #[$variant_doc:meta] )* $variant:ident = $code:literal, $text:literal; )* }) => {
         $( #[$doc] )*
@@ -29,7 +29,7 @@ macro_rules! codes {
                 match self { $( Self::$variant => $text, )* }
             }
 
-            /// Returns true if this value is valid in an ACL, as opposed to only in a filter.
+            /// Returns true unless this value is `Unknown` or `Any`, neither of which is valid in an ACL.
             pub const fn is_concrete(self) -> bool {
                 !matches!(self, Self::Unknown | Self::Any)
             }
@@ -68,7 +68,7 @@ codes! {
         Any = 1, "ANY";
         /// All ACLs that apply to the resource, in filters.
         Match = 2, "MATCH";
-        /// The resource with this name; all resources if it is `*`.
+        /// The resource with this name; the name `*` matches all resources.
         Literal = 3, "LITERAL";
         /// All resources whose names start with this prefix.
         Prefixed = 4, "PREFIXED";
@@ -133,7 +133,7 @@ pub const CLUSTER: &str = "kafka-cluster";
 pub const WILDCARD: &str = "*";
 
 impl ResourceType {
-    /// Returns its name in the audit log (`SecurityUtils.resourceTypeName`).
+    /// Returns the type's name as written in the audit log (`SecurityUtils.resourceTypeName`).
     pub const fn audit_name(self) -> &'static str {
         match self {
             Self::Unknown => "Unknown",

@@ -1,4 +1,4 @@
-//! An error code with its message, as Kafka's `ApiError`.
+//! An error code with its message, like Kafka's `ApiError`.
 
 use crate::ErrorCode;
 

@@ -24,7 +24,7 @@ impl Uuid {
     pub const MIGRATING_DIR: Self = Self(uuid::Uuid::from_u128(0));
     /// The directory of a replica that is not assigned to one yet.
     pub const UNASSIGNED_DIR: Self = Self(uuid::Uuid::from_u128(1));
-    /// The directory of a replica whose directory has failed.
+    /// The placeholder for a replica whose log directory has failed.
     pub const LOST_DIR: Self = Self(uuid::Uuid::from_u128(2));
 
     /// Returns an id made of 16 random bytes, in the layout of a random (version 4) UUID.
@@ -127,8 +127,8 @@ mod tests {
     }
 
     #[test]
-    fn reserved_ids_and_those_starting_with_a_dash_are_not_random_ids() {
-        assert_eq!(Uuid::from_random_bytes([0xf8; 16]), None, "its text would start with a dash");
+    fn random_ids_do_not_start_with_a_dash() {
+        assert_eq!(Uuid::from_random_bytes([0xf8; 16]), None, "an id starting with a dash should be rejected");
         assert!(Uuid::from_random_bytes([7; 16]).is_some());
     }
 }

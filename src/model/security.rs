@@ -22,7 +22,7 @@ impl SecurityProtocol {
             .find(|p| p.name().eq_ignore_ascii_case(name))
     }
 
-    /// Returns Kafka's name of the protocol.
+    /// Returns Kafka's name for the protocol.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Plaintext => "PLAINTEXT",

@@ -10,7 +10,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_cut_between_characters() {
+    fn strings_are_truncated_at_character_boundaries() {
         assert_eq!((cut("aé", 2), cut("aé", 3), cut("", 2)), ("a", "aé", ""));
     }
 }

@@ -23,7 +23,7 @@ pub enum InvalidTopicName {
     /// `.` or `..`, which name directories.
     #[error("Topic name is invalid: '{0}' is not allowed")]
     Dots(String),
-    /// Longer than 249 characters, so that directory names stay below 255.
+    /// Longer than 249 characters. The limit keeps partition directory names within 255 characters.
     #[error("Topic name is invalid: the length of '{0}' is longer than the max allowed length 249")]
     TooLong(String),
     /// A character outside `[a-zA-Z0-9._-]`.
@@ -55,7 +55,7 @@ impl TopicName {
     }
 
     /// Returns whether the topic is internal (`Topic.INTERNAL_TOPICS`). Only clients with the id `__admin_client` may
-    /// produce to it.
+    /// produce to internal topics.
     pub fn is_internal(&self) -> bool {
         matches!(self.as_str(), "__consumer_offsets" | "__transaction_state" | "__share_group_state")
     }

@@ -1,5 +1,5 @@
 //! Accepts the connections of a listener (Kafka's `Acceptor`). A client counts as connected once its handshake is
-//! complete; until then only the handshake limits and `max.connections.per.ip` apply to it.
+//! complete; until then only the connection rate quotas, the handshake limits and `max.connections.per.ip` apply to it.
 
 #[cfg(test)]
 mod tests;
@@ -32,8 +32,8 @@ const QUEUE_FACTOR: usize = 10;
 struct PendingConnections {
     /// The number of handshakes in progress.
     started: usize,
-    /// Connections that wait for one of these to end, with their arrival times. In the listener's backlog they
-    /// would hold up other addresses.
+    /// Connections that wait for a handshake slot, with their arrival times. If they were left in the listener's
+    /// backlog, they would hold up clients from other addresses.
     queued: VecDeque<(Stream, Instant)>,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Acceptor {
 }
 
 impl Acceptor {
-    /// Binds the listener. Clients may connect, but wait until [`Self::run`] is called.
+    /// Binds the listener. Clients may connect, but are not served until [`Self::run`] is called.
     ///
     /// # Errors
     /// The address cannot be bound.

@@ -78,8 +78,8 @@ impl Activity {
         }
     }
 
-    /// Returns the milliseconds since the last transfer, or since the last response byte was accepted if some are
-    /// pending.
+    /// Returns the milliseconds since the last transfer. If a write is blocked, returns how long it has been blocked
+    /// instead.
     pub(crate) fn idle_ms(&self, now: u64) -> u64 {
         match self.write_stall_ms(now) {
             0 => now.saturating_sub(self.last_byte.load(Relaxed)),
@@ -133,25 +133,25 @@ mod tests {
         let limits = Limits { connections_max_idle_ms: 1_000, ..Limits::default() };
         let activity = Activity::new(1);
         assert!(!activity.is_idle(1_001, false, &limits) && activity.is_idle(1_002, false, &limits));
-        assert!(!activity.is_idle(9_000, true, &limits), "the client waits for a response");
+        assert!(!activity.is_idle(9_000, true, &limits), "a client awaiting a response should not be idle");
         activity.write_blocks(8_000);
         activity.record_transfer(9_500);
-        assert!(activity.is_idle(9_500, true, &limits), "the client sends, but does not read the response");
+        assert!(activity.is_idle(9_500, true, &limits), "a client that sends but does not read should count as idle");
         assert_eq!(activity.write_stall_ms(9_500), 1_500);
         activity.write_resumes();
         let endless = Limits { connections_max_idle_ms: -1, ..limits };
         assert!(!activity.is_idle(u64::MAX, false, &endless));
 
         activity.frame_waits(10_000, 65_536);
-        assert!(!activity.frame_is_slow(12_000, &endless), "a grace of 2 s");
+        assert!(!activity.frame_is_slow(12_000, &endless), "a frame should have a grace period of 2 s");
         activity.frame_waits(12_500, 65_536 * 4);
-        assert!(!activity.frame_is_slow(13_000, &endless), "three times 64 KiB in 3 s");
+        assert!(!activity.frame_is_slow(13_000, &endless), "192 KiB in 3 s should be fast enough");
         activity.frame_waits(14_000, 65_536 * 5);
         assert!(!activity.frame_is_slow(15_000, &endless) && activity.frame_is_slow(15_001, &endless));
         activity.frame_waits(15_100, 65_536 * 8);
-        assert!(!activity.frame_is_slow(17_100, &endless), "the average is high enough again");
+        assert!(!activity.frame_is_slow(17_100, &endless), "the average rate should be high enough again");
         let age = activity.pause(17_100);
-        assert!(!activity.frame_is_slow(60_000, &endless), "the frame waits for memory");
+        assert!(!activity.frame_is_slow(60_000, &endless), "a frame waiting for memory should not count as slow");
         activity.resume(60_000, age);
         assert!(activity.frame_is_slow(62_001, &endless));
         activity.frame_completed();

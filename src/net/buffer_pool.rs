@@ -86,10 +86,10 @@ mod tests {
         assert_eq!((&one[..], one.capacity()), (&b"abc"[..], 256 << 10));
         let mut again = Vec::new();
         buffer_pool.resize(&mut again, BufferPool::size_for(1));
-        assert_eq!((again.as_ptr(), again.len()), (old, 0), "the first buffer is reused");
+        assert_eq!((again.as_ptr(), again.len()), (old, 0), "the first buffer should be reused");
         buffer_pool.release(one);
         buffer_pool.release(again);
-        assert_eq!(buffer_pool.free.lock().bytes, 256 << 10, "the second one would exceed the limit");
+        assert_eq!(buffer_pool.free.lock().bytes, 256 << 10, "the pool should drop a buffer beyond its limit");
         assert_eq!(BufferPool::size_for(5_000_000), 5_000_000);
     }
 }

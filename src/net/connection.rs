@@ -11,8 +11,7 @@ use crate::transport::{ReadHalf, WriteHalf};
 use crate::writer::Writer;
 use crate::{PeerInfo, Service};
 
-/// State shared by the tasks of a connection. The connection counts towards the limits until the last of them has
-/// ended.
+/// State shared by the tasks of a connection. The connection counts towards the limits until its last task has ended.
 pub(crate) struct Shared {
     pub(crate) responses: ResponseQueue,
     pub(crate) activity: Activity,

@@ -13,12 +13,12 @@ use crate::memory_pool::{MemoryPool, Permit};
 pub struct Frame {
     /// Header and body. A small frame shares its read buffer with its neighbours.
     pub bytes: Bytes,
-    /// The allocation of these bytes from the `MemoryPool`. Drop it together with the bytes, not before. (Empty for a
-    /// large frame: there, `bytes` owns the allocation.)
+    /// Accounts for these bytes in the `MemoryPool`. Drop the permit together with the bytes, not before. It is empty
+    /// for a large frame, where `bytes` owns the real permit.
     pub permit: Permit,
 }
 
-/// A large frame that is being read. Its buffer grows as bytes arrive, each time after an allocation from the
+/// A large frame that is being read. Its buffer grows as bytes arrive. Each increase is first reserved in the
 /// [`MemoryPool`].
 pub(crate) struct LargeFrame {
     bytes: Vec<u8>,
@@ -53,8 +53,8 @@ impl LargeFrame {
         (room > 0).then(|| (&mut self.bytes).limit(room))
     }
 
-    /// Grows the buffer. A client that has already sent a frame of `largest_received` bytes gets a buffer of that size
-    /// at once; otherwise the buffer doubles.
+    /// Grows the buffer. A client that has already sent a frame of `largest_received` bytes gets a buffer of up to that
+    /// size at once; otherwise the buffer doubles.
     pub(crate) async fn grow(&mut self, largest_received: usize) {
         let capacity = self.bytes.capacity();
         let needed = self.len.min(largest_received.max(INITIAL_LARGE_BUFFER).max(capacity * 2));

@@ -1,10 +1,10 @@
-//! Listeners and client connections, as Kafka's `SocketServer`: frames in, ordered responses out, and every limit on
+//! Listeners and client connections, like Kafka's `SocketServer`: frames in, ordered responses out, and every limit on
 //! clients.
 //!
 //! How to drive it:
 //!
 //! 1. [`BoundListeners::bind`] binds all listeners. Their ports are known from then on, and clients may connect, but
-//!    wait.
+//!    are not served yet.
 //! 2. [`BoundListeners::serve`] accepts connections and passes each request to the [`Service`], which returns a
 //!    [`RequestOutcome`]: the [`Response`], or a future that produces it while later requests are handled.
 //! 3. [`Server::failed`] completes if a listener fails for good; [`Server::stop`] sends pending responses, then

@@ -15,7 +15,7 @@ pub(crate) const SMALL_FRAME: usize = 64 << 10;
 pub(crate) const FIRST_READ: usize = 16 << 10;
 /// Smallest read size. Used when large frames are expected, so that fewer of their bytes are copied.
 pub(crate) const MIN_READ: usize = 4 << 10;
-/// Initial buffer of a large frame from a client that has not sent one yet.
+/// Initial buffer size for a client's first large frame.
 pub(crate) const INITIAL_LARGE_BUFFER: usize = 128 << 10;
 /// Largest file chunk that is written together with the bytes around it rather than by `sendfile`.
 pub(crate) const INLINE_FILE: u32 = 16 << 10;
@@ -31,9 +31,9 @@ const DEFAULT_REQUEST_BYTES: u64 = 256 << 20;
 pub struct Limits {
     /// `socket.request.max.bytes`: a frame that announces more closes its connection.
     pub socket_request_max_bytes: i32,
-    /// `queued.max.request.bytes`: memory for the requests of all connections; -1 is 256 MiB here. Read once, at
-    /// startup. A quarter of it is reserved for small frames. One frame at a time may exceed it, so that some frame
-    /// always makes progress.
+    /// `queued.max.request.bytes`: memory for the requests of all connections; -1 means 256 MiB, not unlimited as in
+    /// Kafka. Read once, at startup. A quarter of the memory is the pool for small frames, and the rest is the pool for
+    /// large ones. In each pool, one frame at a time may exceed the limit, so that some frame always makes progress.
     pub queued_max_request_bytes: i64,
     /// `max.connections`: at the limit no connection is accepted, except on the inter-broker listener.
     pub max_connections: u32,
@@ -53,26 +53,28 @@ pub struct Limits {
     /// The samples over which these rates are measured.
     pub connection_rate_window: quotas::Window,
     /// Maximum number of TLS handshakes in progress per listener and client address; further connections from that
-    /// address wait. With twice as many in total, the listener accepts no connection until a handshake ends.
+    /// address wait. Once a listener has twice this many across all addresses, it accepts no connection until a
+    /// handshake ends.
     pub max_handshakes: usize,
     /// Maximum duration of a handshake. Cut to a tenth for handshakes that begin while more than half of
     /// `max_handshakes` are in progress, so that silent clients cannot keep others from connecting.
     pub handshake_ms: u64,
     /// Time that a client has to authenticate after connecting to a SASL listener.
     pub login_ms: u64,
-    /// `connections.max.idle.ms`: a connection without a transfer in either direction is closed, unless it waits for a
-    /// response; a negative value disables this.
+    /// `connections.max.idle.ms`: a connection with no transfer in either direction for this long is closed, unless it
+    /// waits for a response. A negative value disables this.
     pub connections_max_idle_ms: i64,
     /// Requests of one connection that may be in flight at the same time.
     pub requests_in_flight: usize,
-    /// Total size of the requests in flight on one connection; one request may exceed it.
+    /// Maximum total size of the requests in flight on one connection; one request may exceed it.
     pub request_bytes_in_flight: u64,
-    /// Limit on unsent response bytes in memory per connection; above it, no more of its requests are read.
+    /// Limit on unsent response bytes in memory per connection; above it, no more requests are read from that
+    /// connection.
     pub response_bytes_per_connection: u64,
-    /// Limit on unsent response bytes in memory across all connections; above it, connections that accept no bytes are
-    /// closed.
+    /// Limit on unsent response bytes in memory across all connections; above it, clients that have stopped reading are
+    /// disconnected.
     pub response_bytes: u64,
-    /// Maximum time for which a client may accept no response bytes while `response_bytes` is exceeded.
+    /// Maximum time for which a client may go without reading response bytes while `response_bytes` is exceeded.
     pub write_stall_ms: u64,
     /// Interval over which the transfer rate of an incomplete frame is measured. Connections with slow frames are
     /// closed while the memory for requests is used up.

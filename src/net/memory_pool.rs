@@ -1,4 +1,4 @@
-//! Memory for requests: a pool that all connections allocate from, as Kafka's `MemoryPool`
+//! Memory for requests: a pool that all connections allocate from, like Kafka's `MemoryPool`
 //! (`queued.max.request.bytes`).
 
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl MemoryPool {
     }
 }
 
-/// Bytes allocated from the memory for requests. Dropping it releases them.
+/// Bytes allocated from the memory for requests. Dropping the permit releases them.
 #[derive(Debug, Default)]
 pub struct Permit {
     pool: Option<Arc<MemoryPool>>,

@@ -19,7 +19,7 @@ use crate::timer::Timer;
 use crate::transport::ReadHalf;
 use crate::{Frame, RequestOutcome, Response, Service};
 
-/// Length prefix of each frame, in bytes.
+/// Size of each frame's length prefix, in bytes.
 const PREFIX: usize = 4;
 
 /// Reads the requests of one connection.
@@ -68,8 +68,8 @@ impl<S: Service> Reader<S> {
     /// Reads until the end of the connection.
     pub(crate) async fn run(mut self) {
         loop {
-            // Yield if the task's cooperative budget is used up: until it yields, reads return `Pending` even if data
-            // has arrived. Waiting for the socket to become readable does not yield.
+            // Yield if the task's cooperative budget is used up: until the task yields, reads return `Pending` even if
+            // data has arrived. Waiting for the socket to become readable does not yield.
             host::task::consume_budget().await;
             // An idle connection waits here, without a buffer or a handler's future.
             if self.buffer.is_empty() {
@@ -187,7 +187,7 @@ impl<S: Service> Reader<S> {
                 self.shared.activity.record_transfer(self.shared.registry.now());
                 Continue(read)
             }
-            // The writer may have shut down reading because the server stops.
+            // The writer may have shut down reading because the server is stopping.
             _ if matches!(self.shared.responses.phase(), Phase::Stopping | Phase::Draining) => Break(End::Drain),
             _ => Break(End::Close),
         }
@@ -279,7 +279,7 @@ impl<S: Service> Reader<S> {
         Continue(())
     }
 
-    /// Records that the small frame is complete, or that it is counted as a large one from now on.
+    /// Stops tracking the frame in the shared buffer: it is either complete, or about to be read as a large frame.
     fn frame_completed(&self) {
         self.shared.activity.frame_completed();
         self.shared.set_partial_bytes(0);

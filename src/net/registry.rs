@@ -156,8 +156,8 @@ impl Registry {
         while wait_for_until(monotonic().plus_ms(TICK_MS), &self.ended, may_accept).await.is_none() {}
     }
 
-    /// Closes the client connection that has been idle for longest if an inter-broker connection that was just accepted
-    /// exceeds `max.connections` (`ConnectionQuotas.maxConnectionsExceeded`).
+    /// If `max.connections` is exceeded, closes the client connection that has been idle the longest
+    /// (`ConnectionQuotas.maxConnectionsExceeded`). Called after an inter-broker connection is accepted.
     pub(crate) fn evict_if_full(&self) {
         let total = self.inner.lock().total;
         if total > self.limits.load().max_connections {

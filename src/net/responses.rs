@@ -1,5 +1,5 @@
 //! The queue of responses that a connection still has to send, in the order of its requests. The reader adds an entry
-//! per request, the writer takes those that are ready.
+//! per request, and the writer takes the entries that are ready.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use crate::timer::Timer;
 use crate::{Chunk, Limits, Response};
 
-/// Response bytes that the writer takes at once, if that many are ready.
+/// The writer stops adding responses to a batch once the batch holds this many bytes in memory.
 const BATCH_BYTES: u64 = 256 << 10;
 
 /// The responses between a connection's reader and its writer.
@@ -50,7 +50,7 @@ pub(crate) enum Phase {
     /// Requests are read and handled.
     #[default]
     Open,
-    /// The server stops: no more requests are handled; the reader does not know it yet.
+    /// The server is stopping, so no more requests are handled. The writer has not shut down reading yet.
     Stopping,
     /// The reader has ended or is about to; pending responses are still sent.
     Draining,
@@ -140,8 +140,8 @@ impl ResponseQueue {
         state.muted_until
     }
 
-    /// Registers a request whose response follows with [`Self::push`] or [`Self::push_later`]; false if it must not be
-    /// handled.
+    /// Registers a request whose response follows with [`Self::push`] or [`Self::push_later`]. Returns false if the
+    /// connection is no longer open; the request must then not be handled.
     pub(crate) fn register(&self) -> bool {
         let mut state = self.state.lock();
         let open = state.phase == Phase::Open;
@@ -149,7 +149,7 @@ impl ResponseQueue {
         open
     }
 
-    /// Adds the response to the request that was registered last.
+    /// Queues the response for the most recently registered request.
     pub(crate) fn push(&self, response: Response, request_bytes: u64, timer: Option<Timer>) {
         let bytes = in_memory(&response);
         self.total_bytes.fetch_add(bytes, Relaxed);
@@ -163,7 +163,7 @@ impl ResponseQueue {
         self.push_entry(Pending::Ready(response, timer), request_bytes, bytes);
     }
 
-    /// Starts a task that produces the response to the request that was registered last.
+    /// Starts a task that produces the response for the most recently registered request.
     pub(crate) fn push_later(
         &self,
         response: impl Future<Output = Response> + Send + 'static,
@@ -299,7 +299,7 @@ impl ResponseQueue {
         self.state.lock().phase
     }
 
-    /// Returns the requests in flight and the unsent response bytes in memory.
+    /// Returns the number of requests in flight and the unsent response bytes in memory.
     pub(crate) fn load(&self) -> (usize, u64) {
         let state = self.state.lock();
         (state.in_flight, state.response_bytes)

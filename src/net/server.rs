@@ -30,7 +30,8 @@ pub struct ListenerSpec {
     pub is_protected: bool,
 }
 
-/// Bound listeners that do not accept yet: their ports are known, and connecting clients wait in the backlog.
+/// Bound listeners that do not accept connections yet: their ports are known, and connecting clients wait in the
+/// backlog.
 pub struct BoundListeners {
     acceptors: Vec<Acceptor>,
     addresses: Vec<SocketAddr>,
@@ -90,8 +91,8 @@ impl BoundListeners {
 
 impl Server {
     /// Stops the server: accepts no connection and handles no new request. Responses to requests in flight may be sent
-    /// within `grace`, then the remaining connections are closed. Returns when every connection has ended, with the
-    /// number of those that were closed by force.
+    /// within `grace`, then the remaining connections are closed. Waits until every connection has ended, and returns
+    /// how many were closed by force.
     pub async fn stop(mut self, grace: Duration) -> u32 {
         self.accepting.shutdown().await;
         self.registry.enter(Phase::Stopping);

@@ -15,7 +15,7 @@ pub trait Service: Send + Sync + 'static {
     /// State of a connection between its requests.
     type Connection: Send + 'static;
 
-    /// Returns the state of a new connection. Called once it is accepted and within the limits.
+    /// Returns the state of a new connection. Called after the connection is accepted and passes the limit checks.
     fn connected(&self, peer: PeerInfo) -> Self::Connection;
 
     /// Returns the size limit in bytes of the next request while the client has yet to authenticate; `None` otherwise.
@@ -34,9 +34,8 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
-    /// Handles the ordered part of a request. The frames of one connection are passed in one after the other, each when
-    /// the future of the previous one has completed. Return the part that may overlap with later requests as
-    /// [`RequestOutcome::Later`].
+    /// Handles the ordered part of a request: the work that must finish before the connection's next frame is handled.
+    /// Work that may overlap with later requests should be returned as [`RequestOutcome::Later`].
     ///
     /// Drop the frame as soon as it is decoded and its bytes are stored: it holds a share of the memory for requests.
     /// Slices of `frame.bytes` keep the whole read buffer alive, so copy bytes that are kept for long.
@@ -63,7 +62,7 @@ pub enum RequestOutcome {
     /// The response is known.
     Ready(Response),
     /// The future produces the response. It runs as a task of its own from now on: later requests are handled
-    /// meanwhile, and their responses wait for this one. Dropped when the connection ends.
+    /// meanwhile, and their responses wait for this one. The future is dropped if the connection ends.
     Later(Pin<Box<dyn Future<Output = Response> + Send>>),
     /// Close the connection, after the responses to earlier requests have been sent.
     Close,

@@ -16,7 +16,7 @@ pub(crate) struct Timer {
 }
 
 impl Timer {
-    /// Starts a timer after the ordered part of a request has been handled. The request arrived at `arrived`, and was
+    /// Starts a timer after [`crate::Service::request`] has returned. The request arrived at `arrived`, and was
     /// passed to the service at `started`.
     pub(crate) fn after_handling(times: Arc<RequestTimes>, arrived: Instant, started: Instant) -> Self {
         let last = monotonic();

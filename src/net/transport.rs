@@ -69,7 +69,7 @@ macro_rules! with_half {
 }
 
 impl ChannelBuilder {
-    /// Returns whether [`Self::handshake`] depends on the client. If not, it completes at once.
+    /// Returns whether [`Self::handshake`] has to wait for the client. If not, it completes at once.
     pub(crate) fn has_handshake(&self) -> bool {
         !matches!(self, Self::Plaintext)
     }
@@ -107,8 +107,8 @@ impl ReadHalf {
         with_half!(self, half => half.readable().await)
     }
 
-    /// Waits until the client has closed the connection or its sending half, even while bytes are unread. Completes
-    /// only on Linux. Cancel-safe.
+    /// Waits until the client has closed the connection or shut down its sending half, even if bytes are still unread.
+    /// Never completes on systems other than Linux. Cancel-safe.
     pub(crate) async fn closed(&self) {
         with_half!(self, half => half.closed().await)
     }
@@ -132,9 +132,9 @@ impl WriteHalf {
         }
     }
 
-    /// Sends some of `len` bytes of a file from `offset`, without a copy in user space; returns how many, and 0 only
-    /// when the file ends at `offset`. `None` if the transport needs the bytes in memory, or the system does not support
-    /// it for this file: read them, and call [`Self::write_vectored`].
+    /// Sends up to `len` bytes of a file from `offset`, without a copy in user space. Returns the number sent, which is
+    /// 0 only if the file ends at `offset`. Returns `None` if the transport needs the bytes in memory, or the system
+    /// does not support zero-copy for this file. In that case, read the bytes and call [`Self::write_vectored`].
     pub(crate) async fn send_file(&self, file: &File, offset: u64, len: u64) -> io::Result<Option<u64>> {
         match self {
             Self::Plaintext(half) => half.send_file(file, offset, len).await,

@@ -18,7 +18,7 @@ use crate::transport::WriteHalf;
 
 /// Maximum number of chunks in one system call.
 const MAX_SLICES: usize = 64;
-/// Read-ahead of a file chunk: if this range is not in the page cache, another thread loads it.
+/// Number of bytes at the start of a file chunk that are loaded into the page cache, on another thread, before sending.
 const READ_AHEAD: u64 = 512 << 10;
 
 /// Writes the responses of one connection.
@@ -40,7 +40,7 @@ impl Writer {
                 Next::End => return,
                 Next::StopReading => self.write.shutdown(Shutdown::Read),
                 Next::Write => {
-                    // The future of a write is boxed, since most connections are idle most of the time.
+                    // Box the write's future, so that it takes no memory while the connection is idle.
                     match Box::pin(self.write_unless_closed(&mut batch)).await {
                         Ok(()) if !batch.closes => self.shared.responses.sent(&mut batch),
                         Ok(()) => return,
@@ -141,7 +141,7 @@ impl Drop for Writer {
     }
 }
 
-/// Awaits a write and records whether the client accepts bytes.
+/// Awaits a write, and records when it blocks and when it completes, so that stalled clients can be detected.
 async fn record_progress<T>(shared: &Shared, write: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let mut write = pin!(write);
     let result = match poll_fn(|cx| Poll::Ready(write.as_mut().poll(cx))).await {

@@ -31,7 +31,8 @@ pub(crate) fn first_batches(
     let leader = config.node_id;
     let mut control = vec![Control::LeaderChange { leader, voters: voters.ids.clone(), granting }];
     let (kraft_state, voters_offset) = state_machine.kraft_state();
-    // The log must name the voters once, and again when this voter's directory or endpoints changed (`LeaderState`).
+    // Write the dynamic voters if the log lacks them, or if this voter's directory or endpoints changed
+    // (`LeaderState`).
     if !voters.dynamic.is_empty() && (voters_offset < Offset(0) || kraft_state.voters.as_ref() != Some(&voters.dynamic))
     {
         control.push(Control::KraftVersion(kraft_state.kraft_version));
@@ -74,8 +75,8 @@ fn activation(config: &QuorumConfig, image: &Image) -> Result<Vec<Record>, Start
     Ok(records)
 }
 
-/// Reads the bootstrap records of a new cluster from the formatted directory: from the bootstrap snapshot since Apache
-/// Kafka 4.4 (KIP-1170), before that from `bootstrap.checkpoint` (`BootstrapMetadata`).
+/// Reads the bootstrap records of a new cluster from the formatted directory. Since Apache Kafka 4.4 they are in the
+/// bootstrap snapshot (KIP-1170); earlier versions write them to `bootstrap.checkpoint` (`BootstrapMetadata`).
 ///
 /// # Errors
 /// The records cannot be read, or have feature levels that this version does not support.

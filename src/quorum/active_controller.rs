@@ -34,8 +34,8 @@ pub(crate) type PendingWrite =
 /// Size in bytes at which a new proposal is started: several small entries reach the other voters sooner than a large
 /// one.
 const PROPOSAL_BYTES: usize = 256 * 1024;
-/// Maximum number of proposals in flight. Events that arrive at the limit are batched into the next proposal and share
-/// one flush.
+/// Maximum number of proposals in flight. Events that arrive while this many are in flight are batched into the next
+/// proposal and share one flush.
 const MAX_IN_FLIGHT: usize = 2;
 
 /// The state of the active controller in one leader epoch.
@@ -78,8 +78,8 @@ impl ActiveController {
     }
 
     /// Processes a group of events. Returns their records as one or more proposals, each to be passed to
-    /// [`ActiveController::proposed`] in this order; the records of one event are never split. An event without
-    /// records, whose reply depends on nothing uncommitted, gets its reply at once.
+    /// [`ActiveController::proposed`] in this order; the records of one event are never split. An event gets its reply
+    /// at once if it produces no records and the reply depends on nothing uncommitted.
     pub(crate) fn decide(&mut self, group: Vec<Submission>, now: Timestamp) -> Vec<Proposal> {
         let (mut proposals, mut bytes) = (Vec::new(), Vec::new());
         for Submission { event, reply } in group {
@@ -164,8 +164,9 @@ impl ActiveController {
     }
 }
 
-/// Encodes the records of one event. They are split into as many batches as needed, unless they are `atomic`. Decisions
-/// that must not fail, such as fencing a broker, are therefore never atomic.
+/// Encodes the records of one event. They are split into as many batches as needed, unless they are `atomic`: atomic
+/// records that do not fit into one batch are rejected. Decisions that must not fail, such as fencing a broker, are
+/// therefore never atomic.
 fn encode(
     base: Offset,
     records: &[Record],

@@ -33,7 +33,7 @@ pub(crate) enum Entry<'a> {
     Record(&'a [u8]),
 }
 
-/// Calls `each` with every record in `bytes` at or after `from`: its offset, its batch and its content.
+/// Calls `each` with the offset, batch and content of every record in `bytes` at or after `from`.
 pub(crate) fn for_each<E: From<Damaged>>(
     bytes: &[u8],
     from: Offset,
@@ -136,7 +136,7 @@ mod tests {
             Ok(())
         })
         .unwrap();
-        assert_eq!(later, 2, "earlier records are skipped");
+        assert_eq!(later, 2, "earlier records should be skipped");
         bytes[100] ^= 1;
         assert!(for_each::<Damaged>(&bytes, Offset(0), |_, _, _| Ok(())).is_err());
     }

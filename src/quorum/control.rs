@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_leader_changes_are_decoded_and_other_types_skipped() {
+    fn leader_change_v1_is_decoded_and_transaction_markers_are_skipped() {
         let newer = "0001 00000007 02 00000007 3aefe0e7f4a548f5adf2700c4f959031 00 01 00";
         let change = decode(2, &hex(newer)).unwrap();
         assert_eq!(

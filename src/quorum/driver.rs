@@ -136,7 +136,7 @@ impl Driver {
             status.epoch = epoch;
             status.leader = leader.filter(|_| status.majority || !leads);
         });
-        // An entry of this term is applied, so no entry of an earlier term can follow.
+        // Become active only once an entry of this term is applied: no entry of an earlier term can follow it.
         if leads
             && self.active_controller.is_none()
             && seen.last_applied.is_some_and(|id| raft::term(&id) == seen.current_term)
@@ -224,7 +224,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Updates the majority flag (Kafka's check quorum): a leader that no majority responds to may have been replaced.
+    /// Updates the majority flag (Kafka's check quorum): a leader that does not hear from a majority of the voters may
+    /// have been replaced.
     fn check_quorum(&mut self) {
         if !self.leads {
             self.update_status(|status| status.majority = true);
@@ -248,7 +249,7 @@ impl Driver {
         });
     }
 
-    /// Purges journal entries that are applied and that no voter should need any more.
+    /// Purges the oldest applied entries once the journal exceeds [`JOURNAL_LIMITS`].
     async fn purge_journal(&mut self, seen: &Metrics) -> Result<(), String> {
         let journal = self.store.journal();
         let Some(upto) = journal.purgeable(JOURNAL_LIMITS.0, JOURNAL_LIMITS.1) else { return Ok(()) };

@@ -13,7 +13,7 @@ pub(crate) struct Unsupported {
     pub(crate) known: Option<(i16, i16)>,
 }
 
-/// Returns the bootstrap records of a new cluster, with the requested feature levels and the latest ones for the rest.
+/// Returns the bootstrap records of a new cluster. Each feature gets its requested level, or else its highest.
 pub(crate) fn bootstrap(requested: &[(String, i16)]) -> Result<Vec<Record>, Unsupported> {
     for (name, level) in requested {
         let known = SUPPORTED.iter().find(|f| f.name == name).map(|f| (f.min, f.max));

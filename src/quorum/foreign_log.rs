@@ -9,13 +9,14 @@
 //! - Only the latest snapshot is published, since snapshots hold only committed records. The first entry committed
 //!   after the synthetic one belongs to the leader's own term; it commits everything before it (Raft, 5.4.2) and so
 //!   confirms the log.
-//! - A voter whose log differs from the leader's receives the leader's log as a whole: the voter responds with
-//!   `DivergingLog`, or openraft finds no common entry. The voter then restarts after the leader's synthetic entry. In
-//!   Raft a follower truncates its log at this point. Here the old log stays untouched until the leader's log is
-//!   confirmed, because the leader may fail before that. The received log is in a file of its own that Apache Kafka
-//!   ignores; from then on this voter uses the received log in elections, even after a restart.
+//! - A voter whose log differs from the leader's receives the leader's log as a whole. The leader sends it when the
+//!   voter responds with `DivergingLog`, or when openraft finds no common entry. The voter then restarts, with a
+//!   journal that begins after the leader's synthetic entry. In standard Raft a follower would truncate its log at this
+//!   point. Here the old log stays untouched until the leader's log is confirmed, because the leader may fail before
+//!   that. The received log is in a file of its own that Apache Kafka ignores; from then on this voter uses the
+//!   received log in elections, even after a restart.
 //!
-//! If Apache Kafka takes over the directory in the meantime, it finds its own log unchanged. Once it has appended to
+//! If Apache Kafka takes over the directory in the meantime, it finds its own log unchanged. Once Kafka has appended to
 //! that log, the pending replacement is discarded.
 
 use std::io;

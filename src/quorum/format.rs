@@ -113,7 +113,7 @@ impl fmt::Display for Levels {
     }
 }
 
-/// Formats every directory that is not formatted yet. Returns the lines that Kafka's tool prints.
+/// Formats every directory that is not formatted yet. Returns the lines to print, worded as in `kafka-storage`.
 pub fn format(what: &Format, now: Timestamp) -> Result<Vec<String>, FormatError> {
     let metadata_dir = what.metadata_log_dir.as_ref().or(what.log_dirs.first()).ok_or(FormatError::NoDirectories)?;
     let mut dirs: Vec<&PathBuf> = what.log_dirs.iter().collect();

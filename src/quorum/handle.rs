@@ -30,7 +30,7 @@ const QUEUE: usize = 1024;
 ///
 /// [`Quorum::start`] opens the metadata log and joins the quorum. [`Quorum::submit`] processes an event on the active
 /// controller, and returns once its records are committed. [`Quorum::watch`] provides the latest image,
-/// [`Quorum::watch_status`] the leader and the epoch. The listener passes messages of other voters to
+/// [`Quorum::watch_status`] the leader and the epoch. The listener passes messages from other voters to
 /// [`Quorum::serve`]. [`Quorum::shutdown`] stops the voter gracefully; dropping the handle also stops it, but does not
 /// wait.
 pub struct Quorum {
@@ -45,7 +45,7 @@ pub struct Quorum {
     pub(crate) task: Mutex<Option<task::JoinHandle<()>>>,
 }
 
-/// The parts of the voter that the handle reads without the event loop.
+/// The parts of the voter that the handle reads directly, without going through the event loop.
 pub(crate) struct Parts {
     shared: Shared,
     running: RwLock<Arc<RaftInstance>>,
@@ -121,8 +121,8 @@ pub enum SubmitError {
 impl Quorum {
     /// Opens the metadata log of a formatted directory, joins the quorum, and returns the current image.
     ///
-    /// If this node is the only voter, it is the active controller of a new epoch when this returns. Otherwise this
-    /// returns at once, and an election follows.
+    /// If this node is the only voter, it is the active controller of a new epoch when this returns. Otherwise the call
+    /// does not wait for an election.
     ///
     /// `lock` is the directory's lock if the caller holds it already; otherwise it is acquired here. `controller`
     /// creates the state machine for each epoch in which this node is the active controller. `on_applied` is called
@@ -265,12 +265,12 @@ impl Quorum {
         self.status.borrow().clone()
     }
 
-    /// Returns the state of the quorum, to be watched for changes.
+    /// Returns a receiver that watches the state of the quorum.
     pub fn watch_status(&self) -> watch::Receiver<Status> {
         self.status.clone()
     }
 
-    /// Returns the latest image, to be watched for changes. A watcher may miss images in between.
+    /// Returns a receiver that watches the latest image. A slow watcher may miss intermediate images.
     pub fn watch(&self) -> watch::Receiver<AppliedImage> {
         self.parts.publisher.watch()
     }

@@ -7,10 +7,10 @@
 //! A *broker* without the controller role runs an [`Observer`]. [`Observer::start`] keeps a copy of the log by fetching
 //! from a [`MetadataSource`], and [`Observer::watch`] returns the image.
 //!
-//! Voters replicate entries with openraft. An entry carries the records that the active controller's [`controller`]
-//! decided. Committed records are appended to `__cluster_metadata-0` in Kafka's format, the same bytes on every
-//! controller, so that Apache Kafka and Ottla can each start on a directory that the other wrote. Then the new image
-//! is published, and finally the submitter gets its reply.
+//! Voters replicate entries with openraft. An entry carries the records that the [`controller`] state machine produced
+//! on the active controller. Committed records are appended to `__cluster_metadata-0` in Kafka's format, the same bytes
+//! on every controller, so that Apache Kafka and Ottla can each start on a directory that the other wrote. Then the new
+//! image is published, and finally the submitter gets its reply.
 
 mod activation;
 mod active_controller;

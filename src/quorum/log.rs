@@ -104,7 +104,8 @@ impl MetadataLog {
         &self.log
     }
 
-    /// Reads whole batches, starting with the one that contains `from` and ending at or before `upto`. May be empty.
+    /// Reads whole batches, starting with the one that contains `from` and ending at or before `upto`. The result may
+    /// be empty.
     pub(crate) fn chunk(&self, from: Offset, upto: Offset) -> Result<Bytes, LogError> {
         Ok(self.log.read(from, READ, upto, true).and_then(|slice| Ok(slice.read_all()?))?)
     }

@@ -370,8 +370,9 @@ impl MetadataSnapshot {
     }
 }
 
-/// Writes a snapshot file unless it exists, and returns its path. An unconfirmed state gets a different file name.
-/// Blocks on the disk, but does not keep entries from being applied.
+/// Writes a snapshot file unless it exists, and returns its path. A snapshot of an unconfirmed log is written to
+/// [`foreign_log::offer_path`] instead of the regular path. Blocks on the disk, but does not keep entries from being
+/// applied.
 pub(crate) fn write_snapshot(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,
@@ -403,7 +404,7 @@ pub(crate) fn note_incoming(dir: &Path, incoming: &Mark) -> io::Result<()> {
     Marks { incoming: Some(incoming.clone()), ..marks }.write(dir)
 }
 
-/// Returns the log end offset and last epoch. If the log is empty after the latest snapshot, uses the snapshot's epoch.
+/// Returns the log end offset and last epoch. If no record follows the latest snapshot, uses the snapshot's epoch.
 pub(crate) fn log_end(log: &MetadataLog, latest: Option<SnapshotId>) -> OffsetAndEpoch {
     let covered = latest.filter(|id| id.end == log.end()).map_or(LeaderEpoch(0), |id| id.epoch);
     OffsetAndEpoch { end: log.end(), epoch: log.last_epoch().max(covered) }

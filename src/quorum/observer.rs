@@ -39,8 +39,8 @@ pub type SourceFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send
 /// the future cancels the request.
 pub trait MetadataSource: Send + Sync + 'static {
     /// Fetches batches from `from` on, waiting a while for new ones. `last_epoch` is the epoch of the observer's last
-    /// record, 0 if it has none. Returns about `max_bytes`, but always the first batch whole. The last batch may be cut
-    /// short, and batches may lie above the high watermark.
+    /// record, 0 if it has none. Returns about `max_bytes`, but always at least one whole batch if there is any. The
+    /// last batch may be cut short, and batches may lie above the high watermark.
     fn fetch(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize)
     -> SourceFuture<'_, MetadataFetchResponse>;
 
@@ -136,7 +136,7 @@ impl Observer {
         Ok((Self { status: watched, publisher, history, stop, task }, image))
     }
 
-    /// Returns the latest image, to be watched for changes. A watcher may miss images in between.
+    /// Returns a receiver that watches the latest image. A slow watcher may miss intermediate images.
     pub fn watch(&self) -> watch::Receiver<AppliedImage> {
         self.publisher.watch()
     }
@@ -146,13 +146,14 @@ impl Observer {
         self.history.clone()
     }
 
-    /// Returns the leader in the latest response, and the end offset of the applied records. An observer is never
-    /// active. The leader is unknown before the first response, and after fetches have failed for a while.
+    /// Returns the leader named in the latest fetch response, and the end offset of the applied records.
+    /// [`Status::active`] is always false. The leader is unknown before the first response, and after fetches have
+    /// failed for a while.
     pub fn status(&self) -> Status {
         self.status.borrow().clone()
     }
 
-    /// Returns the status, to be watched for changes.
+    /// Returns a receiver that watches the status.
     pub fn watch_status(&self) -> watch::Receiver<Status> {
         self.status.clone()
     }

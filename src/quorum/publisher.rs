@@ -35,7 +35,7 @@ impl ImagePublisher {
         applied
     }
 
-    /// Returns the latest image, to be watched for changes.
+    /// Returns a receiver that watches the latest image.
     pub(crate) fn watch(&self) -> watch::Receiver<AppliedImage> {
         self.images.subscribe()
     }

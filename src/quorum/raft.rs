@@ -60,7 +60,8 @@ pub(crate) type Members = StoredMembership<u64, EmptyNode>;
 /// Result of applying an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ApplyResult {
-    /// The entry is empty, or its base offset or epoch does not match the log: not applied.
+    /// Nothing was appended: the entry has no records, they do not start at the log end, or their epoch differs from
+    /// the entry's term.
     Skipped,
     /// The entry's records were appended; the log now ends here.
     Appended(Offset),
@@ -103,7 +104,7 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
 }
 
 /// Returns the id of the synthetic entry that represents a metadata log written by Apache Kafka. Equal logs have equal
-/// ids. Ids are ordered as elections order logs: by last epoch, then by end offset. See [`crate::foreign_log`].
+/// ids. Ids compare the way logs do in an election: by last epoch, then by end offset. See [`crate::foreign_log`].
 pub(crate) fn synthetic_log_id(position: OffsetAndEpoch) -> Option<LogId> {
     const OFFSET_BITS: u32 = 40;
     let epoch = u64::from(position.epoch.0.unsigned_abs());
@@ -129,8 +130,9 @@ pub(crate) fn members(voters: &[NodeId]) -> Members {
     Members::new(None, Membership::new(if voters.is_empty() { vec![] } else { vec![ids] }, ()))
 }
 
-/// Returns openraft's configuration. Its elections and heartbeats are disabled in favor of [`ElectionTimer`] and
-/// [`Heartbeats`], and it never purges by itself. Its message timeouts have no effect, see [`runtime::Runtime`].
+/// Returns openraft's configuration. openraft's own elections and heartbeats are disabled in favor of [`ElectionTimer`]
+/// and [`Heartbeats`], and it never purges the journal by itself. Its message timeouts have no effect; see
+/// [`runtime::Runtime`].
 pub(crate) fn settings(election: &ElectionConfig) -> Result<openraft::Config, String> {
     let heartbeat_interval = election.heartbeat_ms();
     let lease = election.lease_ms().max(heartbeat_interval + 2);

@@ -42,7 +42,7 @@ pub(crate) struct RaftInstance {
 }
 
 impl RaftInstance {
-    /// Starts openraft on the shared state machine and a journal that has been reconciled with it.
+    /// Starts openraft on the shared state machine and a journal that has been reconciled with the metadata log.
     pub(crate) async fn start(shared: &Shared, journal: Journal) -> Result<Self, StartError> {
         let Shared { config, state_machine, peers, publisher, voters, restarts } = shared;
         let dir = config.dir.join(METADATA_DIR);
@@ -70,7 +70,7 @@ impl RaftInstance {
         Ok(Self { raft, store, election_timer, heartbeats, server, retired })
     }
 
-    /// Stops openraft, and starts it again with the leader's log, which is on disk.
+    /// Stops openraft, and starts it again with the leader's log, which has already been downloaded.
     pub(crate) async fn restart(&self, shared: &Shared, vote: Vote, mark: Mark) -> Result<Self, StartError> {
         let _ = self.raft.shutdown().await;
         let (config, state_machine) = (shared.config.clone(), shared.state_machine.clone());

@@ -35,7 +35,7 @@ pub struct MetadataFetch {
     pub fetched: Fetched,
     /// The log start offset.
     pub log_start: Offset,
-    /// The high watermark; no record above it is returned.
+    /// The high watermark; only records below it are returned.
     pub high_watermark: Offset,
 }
 
@@ -117,7 +117,7 @@ impl Quorum {
             state_machine.dir().to_owned()
         };
         debug_assert!(dir.ends_with(METADATA_DIR));
-        // The file may have been deleted since, unless it is the latest snapshot.
+        // Unless it is the latest snapshot, the file may have been deleted since the check above.
         let file = host::fs::File::open_read(dir.join(id.file_name())).map_err(|_| FetchError::NoSnapshot)?;
         let failed = |error: std::io::Error| FetchError::Failed(error.to_string());
         let size = file.len().map_err(failed)?;

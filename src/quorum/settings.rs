@@ -17,8 +17,8 @@ pub struct QuorumConfig {
     pub endpoints: Vec<Endpoint>,
     /// The nodes of `controller.quorum.voters`; empty if voters are dynamic.
     pub static_voters: Vec<NodeId>,
-    /// `min.insync.replicas` of this node: the initial cluster-wide value of a new cluster with eligible leader
-    /// replicas (KIP-966).
+    /// `min.insync.replicas` of this node. It becomes the cluster-wide default if a new cluster has eligible leader
+    /// replicas enabled (KIP-966).
     pub min_insync_replicas: i32,
     /// Configuration of the metadata log.
     pub log: MetadataLogConfig,
@@ -53,9 +53,9 @@ impl ElectionConfig {
     }
 
     /// Time without a message from the leader after which a voter starts an election; `pause_ms` is the longest recent
-    /// pause between two of the leader's messages. By default this is at least eight heartbeats: a busy machine, a slow
-    /// disk or a lost packet must not cost a leader its role. A killed process is noticed sooner, by its broken
-    /// connections.
+    /// pause between two of the leader's messages. By default the timeout is at least eight heartbeat intervals: a busy
+    /// machine, a slow disk or a lost packet must not cost a leader its role. A killed process is noticed sooner, by
+    /// its broken connections.
     pub(crate) fn leader_timeout_ms(&self, pause_ms: u64) -> u64 {
         let least = self.fetch_timeout_ms.clamp(40, 800);
         pause_ms.saturating_mul(4).clamp(least, self.fetch_timeout_ms.max(least))
@@ -77,8 +77,8 @@ impl ElectionConfig {
         (self.leader_timeout_ms(0) / 2).min(200)
     }
 
-    /// Check quorum: time without responses from a majority after which a leader is no longer the active controller, if
-    /// responses take `round_trip_ms`. The upper bound is that of Kafka (`LeaderState.checkQuorumTimeoutMs`).
+    /// Check quorum: how long a leader stays the active controller without responses from a majority. The timeout grows
+    /// with `round_trip_ms`, up to Kafka's value (`LeaderState.checkQuorumTimeoutMs`).
     pub(crate) fn majority_ms(&self, round_trip_ms: u64) -> u64 {
         let least = (self.leader_timeout_ms(0) * 5 / 2).min(1_500);
         least.saturating_add(round_trip_ms.saturating_mul(4)).min((self.fetch_timeout_ms * 3 / 2).max(least))
@@ -94,7 +94,7 @@ pub struct MetadataLogConfig {
     pub segment_ms: i64,
     /// `metadata.log.max.record.bytes.between.snapshots`.
     pub snapshot_bytes: u64,
-    /// `metadata.log.max.snapshot.interval.ms`; 0 disables snapshots by time.
+    /// `metadata.log.max.snapshot.interval.ms`; 0 disables time-based snapshots.
     pub snapshot_interval_ms: u64,
     /// `metadata.max.retention.bytes` of log and snapshots together; negative for no limit.
     pub retention_bytes: i64,

@@ -17,11 +17,11 @@ const DELETED: &str = ".checkpoint.deleted";
 /// Maximum bytes and records per batch. The record limit is Kafka's; the byte limit bounds memory use.
 const BATCH: (usize, i32) = (1024 * 1024, 1024);
 
-/// Identifies a snapshot by its last record's epoch and its end offset (`OffsetAndEpoch`). It contains the state of all
-/// records before `end`.
+/// Identifies a snapshot by its last record's epoch and its end offset (`OffsetAndEpoch`). The snapshot holds the state
+/// that results from all records before `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotId {
-    /// The epoch of the last record. The first field, so that ids compare as in Kafka.
+    /// The epoch of the last record. This field comes first, so that ids compare as in Kafka.
     pub epoch: LeaderEpoch,
     /// The offset after the last record.
     pub end: Offset,

@@ -50,7 +50,7 @@ pub enum StartError {
     /// A snapshot cannot be read.
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    /// The log is damaged, beyond a torn batch at its end.
+    /// The log has damage other than a torn batch at its end.
     #[error("the metadata log is damaged: {0}")]
     Damaged(#[from] Damaged),
     /// The log starts after offset 0, and no snapshot contains the earlier records.
@@ -67,7 +67,7 @@ pub enum StartError {
     Short {
         /// The log end offset.
         end: Offset,
-        /// The log end offset that it once had.
+        /// The offset that the log is known to have reached earlier.
         expected: Offset,
     },
     /// openraft failed to start.
@@ -86,7 +86,7 @@ pub enum StartError {
     /// The voters are not configured.
     #[error("no voters are known: set controller.quorum.voters, or format the directory with --standalone")]
     NoVoters,
-    /// The cluster has a feature level of a newer Apache Kafka.
+    /// The cluster uses a feature level from a newer Apache Kafka release.
     #[error(
         "{feature} is at level {level}, and this version of Ottla supports it up to level {max}: format the directory \
          with `--release-version 4.3`, or downgrade the feature with `kafka-features` first"
@@ -224,8 +224,8 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
 /// Reconciles the journal with the metadata log. Returns the journal, and the mark of the last entry whose records are
 /// all in the log. Truncates the records of a partly written entry from the log.
 ///
-/// If Apache Kafka has written to the log since (it has a newer epoch, or there is no journal), a new, unconfirmed
-/// journal starts at the log's end.
+/// If Apache Kafka has written to the log in the meantime (the log has a newer epoch than the journal, or there is no
+/// journal), a new, unconfirmed journal starts at the log's end.
 fn reconcile(
     config: &QuorumConfig,
     dir: &Path,
@@ -367,7 +367,7 @@ fn unconfirmed(dir: &Path, latest: Option<SnapshotId>, replaces_log: bool) -> Re
     Ok(Unconfirmed { confirmed: AppliedImage { image, end, epoch }, replaces_log })
 }
 
-/// Rejects unsupported feature levels: the cluster may write records of these levels at any time.
+/// Rejects unsupported feature levels: the cluster may write records that require these levels at any time.
 pub(crate) fn check_levels(image: &Image) -> Result<(), StartError> {
     for (feature, level) in &image.features {
         let max = Feature::named(feature).map_or(0, |known| known.max);
@@ -378,9 +378,9 @@ pub(crate) fn check_levels(image: &Image) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Reads the state in a snapshot, without the log after it; an empty state if there is none. From the bootstrap
-/// snapshot it takes the voters only: the bootstrap records take effect once the first leader has written them to the
-/// log (KIP-1170).
+/// Reads the state in a snapshot, without the log after it; returns an empty state if there is no snapshot. Only the
+/// control records, such as the voters, are taken from the bootstrap snapshot: the bootstrap records take effect once
+/// the first leader has written them to the log (KIP-1170).
 pub(crate) fn replay_snapshot(dir: &Path, latest: Option<SnapshotId>) -> Result<Replayed, StartError> {
     let mut replayed = Replayed {
         image: Image::default(),

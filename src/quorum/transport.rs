@@ -20,10 +20,10 @@ pub enum Channel {
 
 /// Sends messages between voters.
 pub trait Transport: Send + Sync + 'static {
-    /// Sends a message to another voter, which passes it to [`crate::Quorum::serve`], and returns the response.
+    /// Sends a message to another voter and returns the response. The receiver calls [`crate::Quorum::serve`].
     ///
-    /// Messages on one channel to one voter must arrive in the order of the calls, or not at all, without waiting for
-    /// earlier responses. The caller drops the future when its timeout ends. A response that arrives later must be
+    /// Messages on one channel to one voter must arrive in the order of the calls, or not at all. Sending must not wait
+    /// for earlier responses. The caller drops the future on a timeout. A response that arrives later must be
     /// discarded, not matched to a later message, and must not make other messages fail. An error of kind
     /// `ConnectionRefused` or `ConnectionReset` means that the voter's process is not running.
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture;

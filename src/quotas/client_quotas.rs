@@ -94,8 +94,8 @@ impl ClientQuotas {
         self.with_rate(client, now, |rate, quota| rate.throttle_ms(quota, window, now))
     }
 
-    /// Returns the most that a client with an idle sensor may add at once without being throttled; `None` without a
-    /// quota.
+    /// Returns the largest value that an idle client can record at once without being throttled; `None` if the client
+    /// has no quota.
     pub fn max_in_window(&self, client: Client<'_>) -> Option<f64> {
         let (_, quota) = find_quota(client, |user, client_id| self.limits.get(user, client_id))?;
         Some(quota * self.window.complete_seconds())

@@ -63,7 +63,7 @@ pub fn find_quota<'a>(
     })
 }
 
-/// Returns a name in a bounded size. A long name is truncated, and ends with a hash that keeps it distinct.
+/// Converts a name to a tag of bounded length. A long name is truncated, and ends with a hash that keeps it distinct.
 pub(crate) fn tag(name: &str) -> String {
     if name.len() <= MAX_NAME {
         return name.to_owned();

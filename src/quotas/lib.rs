@@ -6,8 +6,8 @@
 //! - [`PartitionChangeQuotas`] limits the creation and deletion of partitions (`ControllerMutationQuotaManager`).
 //! - [`Rate`] can be used directly to limit anything else, such as new connections.
 //!
-//! Limits are per node, not per cluster. All clients with the same [`MetricTags`] share one sensor: a quota for a user
-//! is shared by all clients of this user.
+//! Limits are per node, not per cluster. All clients with the same [`MetricTags`] share one sensor, which measures
+//! their usage. For example, a quota for a user is shared by all clients of this user.
 //!
 //! Clients can make up any number of client ids, so the number of sensors is capped. A sensor that was idle for the
 //! whole window holds no state and is evicted when room is needed; Kafka keeps it for an hour, for its metrics. Once

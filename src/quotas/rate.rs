@@ -1,4 +1,4 @@
-//! A rate over the last samples (`Rate`, `SampledStat`), and the throttle time if it exceeds a quota (`QuotaUtils`).
+//! A rate over recent samples (`Rate`, `SampledStat`), and the throttle time for exceeding a quota (`QuotaUtils`).
 
 use std::collections::VecDeque;
 

@@ -2,7 +2,7 @@ use model::Timestamp;
 
 use super::*;
 
-/// 11 samples of a second, Kafka's default.
+/// 11 samples of one second each, Kafka's default.
 fn window() -> Window {
     Window::new(11, 1)
 }
@@ -21,7 +21,7 @@ fn part(text: &str) -> EntityPart<'_> {
 }
 
 #[test]
-fn the_most_specific_quota_counts() {
+fn the_most_specific_quota_applies() {
     // User, client id, and the shared sensor, most specific quota first.
     let entities = [
         ("alice", "app", "alice/app"),
@@ -71,12 +71,12 @@ fn a_burst_is_throttled_until_its_average_is_within_the_quota() {
     now = now.plus_ms(500);
     assert_eq!(quotas.record(app, 2_300.0, now), 2_100);
     assert_eq!(quotas.throttle_ms(app, now), 2_100);
-    assert_eq!(quotas.record(app, -2_300.0, now), 0, "taken back");
-    assert_eq!(quotas.record(client("alice", "other"), 1e9, now), 0, "no quota");
+    assert_eq!(quotas.record(app, -2_300.0, now), 0, "a negative value should undo the burst");
+    assert_eq!(quotas.record(client("alice", "other"), 1e9, now), 0, "a client with no quota should not be throttled");
 }
 
 #[test]
-fn a_new_client_has_a_whole_window() {
+fn a_new_client_may_use_a_whole_window_of_quota_at_once() {
     let mut quotas = quotas(&[("-", "app", 500.0)]);
     let app = client("alice", "app");
     assert_eq!(quotas.max_in_window(app), Some(5_000.0));
@@ -128,8 +128,8 @@ fn partitions_take_tokens() {
         quotas.take(client("alice", "app"), partitions, strictness, quota_of, Timestamp(ms))
     };
     use Strictness::{Permissive, Strict};
-    // The bucket holds 22 tokens (11 seconds at 2 per second). A request may overdraw it, unless it is already
-    // overdrawn.
+    // The bucket holds 22 tokens (11 seconds at 2 per second). A request may overdraw it, unless the balance is already
+    // negative.
     assert_eq!(take(20, Strict, 0), Ok(0));
     assert_eq!(take(10, Strict, 0), Ok(0));
     assert_eq!(take(1, Strict, 0), Err(4_000));

@@ -1,4 +1,4 @@
-//! Moves of a replica between log directories of one broker (KIP-113, KIP-858, `ReplicaAlterLogDirsThread`).
+//! Moving a replica between log directories of one broker (KIP-113, KIP-858, `ReplicaAlterLogDirsThread`).
 //!
 //! The replica is copied into a future log in the target directory, which then replaces the current log. Drive a move
 //! as follows:
@@ -6,8 +6,8 @@
 //! 1. Call [`next_step`] with both logs and carry out the returned [`FutureLogStep`], in a loop.
 //! 2. At [`FutureLogStep::UpToDate`], call [`Promotion::next`] with the directory that the metadata assigns to the
 //!    replica, and carry out the returned [`PromotionStep`].
-//! 3. Before [`PromotionStep::Replace`], block appends and repeat step 1 for the last records. Assign the epoch of
-//!    [`epoch_to_begin`] to the future log.
+//! 3. Before [`PromotionStep::Replace`], block appends and repeat step 1 for the last records. If [`epoch_to_begin`]
+//!    returns an epoch, assign it to the future log.
 //!
 //! ```text
 //!  copying --caught up--> AssignReplicasToDirs sent --metadata has the new directory--> current log replaced
@@ -26,11 +26,11 @@ use crate::follower::{LogView, common_end};
 pub enum FutureLogStep {
     /// Truncate the future log to this offset, where it diverges from the current log.
     Truncate(Offset),
-    /// Delete all its records and start it at this offset.
+    /// Empty the future log and restart it at this offset.
     StartAt(Offset),
     /// Copy records from this offset on.
     Copy(Offset),
-    /// Nothing: both logs have the same records.
+    /// Do nothing: both logs have the same records.
     UpToDate,
 }
 
@@ -70,7 +70,7 @@ pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep
 /// The directory that the metadata assigns to a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AssignedDirectory {
-    /// The metadata version has no directories (before KIP-858).
+    /// The metadata version does not support directory assignments (before KIP-858).
     Unsupported,
     /// The assigned directory; `None` if the metadata assigns none.
     Directory(Option<DirectoryId>),

@@ -7,7 +7,7 @@ use model::{LeaderEpoch, Offset};
 
 /// The start offset of each leader epoch in a log. Epochs and offsets both increase.
 ///
-/// Methods that return `bool` return true if the cache changed, and so the checkpoint must be written.
+/// Methods that return `bool` return true if the cache changed. The caller must then write the checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochCache {
     starts: BTreeMap<LeaderEpoch, Offset>,
@@ -22,7 +22,7 @@ pub enum CheckpointError {
     /// A malformed line.
     #[error("malformed line in the checkpoint: {0:?}")]
     Line(String),
-    /// The second line does not match the number of entries.
+    /// The count on the second line does not match the number of entries.
     #[error("the checkpoint has {found} entries, expected {expected}")]
     Count {
         /// The number of entries that the file declares.
@@ -98,7 +98,8 @@ impl EpochCache {
         self.starts.iter().take_while(|(_, start)| **start <= offset).last().map(|(epoch, _)| *epoch)
     }
 
-    /// Removes epochs that end below the new log start offset. The epoch that contains `start` now starts at `start`.
+    /// Removes epochs that lie entirely below `start`, the new log start offset. The epoch that contains `start` now
+    /// starts at `start`.
     pub fn truncate_from_start(&mut self, start: Offset) -> bool {
         let mut spanning = None;
         let mut changed = false;

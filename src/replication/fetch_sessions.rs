@@ -5,7 +5,7 @@
 //!
 //! 1. Pass the session part of each Fetch request to [`FetchSessions::begin`]. It returns a [`FetchContext`], or the
 //!    top-level error of the response.
-//! 2. Read the [`FetchContext::partitions`], in this order.
+//! 2. Read the [`FetchContext::partitions`] in the order given.
 //! 3. Pass their [`PartitionStatus`] to [`FetchSessions::finish`]. Its [`SessionResponse`] has the session id, and the
 //!    partitions that must be in the response. For a throttled response without partitions call
 //!    [`FetchSessions::finish_throttled`] instead.
@@ -30,7 +30,7 @@ pub const FINAL_EPOCH: i32 = -1;
 /// The session id for "no session".
 pub const INVALID_SESSION_ID: i32 = 0;
 
-/// A topic as in the request: by id since Fetch 13, by name before.
+/// A topic as the request identifies it: by id since Fetch v13, by name in older versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TopicKey {
     /// The topic id.
@@ -39,7 +39,7 @@ pub enum TopicKey {
     Name(TopicName),
 }
 
-/// A partition as in the request.
+/// A partition as the request identifies it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionKey {
     /// The topic.
@@ -70,7 +70,7 @@ pub struct SessionRequest {
     pub session_id: i32,
     /// The session epoch, or [`INITIAL_EPOCH`] or [`FINAL_EPOCH`].
     pub epoch: i32,
-    /// True if topics are named by id (since Fetch 13).
+    /// True if topics are identified by id (since Fetch v13).
     pub uses_topic_ids: bool,
     /// True for a follower. Follower sessions take priority over consumer sessions in eviction.
     pub from_follower: bool,
@@ -224,7 +224,7 @@ impl FetchSessions {
         if session.uses_topic_ids != uses_topic_ids {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
-        // Changed partitions need no room. Telling them from new ones costs time, so do it only near the limit.
+        // Only partitions that are new to the session need room. Counting them is slow, so do it only near the limit.
         let has_room = has_room || {
             let added = request.partitions.iter().filter(|(key, _)| !session.contains(key)).count();
             self.cache.lock().has_room_for(added)
@@ -266,7 +266,7 @@ impl FetchSessions {
 
     /// Ends a fetch: returns the partitions that the response must contain, and updates their status in the session
     /// (`FetchContext.updateAndGenerateResponseData`). A full fetch opens a session if there is room for one; `random`
-    /// supplies its id.
+    /// supplies the session id.
     pub fn finish(
         &self,
         context: &FetchContext,

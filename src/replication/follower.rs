@@ -7,7 +7,7 @@
 //! 1. [`Fetcher::add`] starts a partition in a leader epoch. Carry out the returned [`FollowerStep`].
 //! 2. Send the result of [`Fetcher::request`] to the leader. `None` means that no partition is ready: wait until
 //!    [`Fetcher::next_ready`].
-//! 3. Pass the top-level error and session id of the response to [`Fetcher::on_response`]. Without a response call
+//! 3. Pass the top-level error and session id of the response to [`Fetcher::on_response`]. If no response arrives, call
 //!    [`Fetcher::restart_session`].
 //! 4. For each partition of the response, take the leader epoch from [`Fetcher::current_follower`], and pass the
 //!    partition's data to [`Follower::on_response`] within [`Fetcher::update`].
@@ -31,7 +31,7 @@ use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 pub use fetcher::{FetchRequestData, Fetcher, PartitionRequest, TopicIdPartition};
 pub use session::SessionStatus;
 
-/// The state of a log that replication decisions need.
+/// The parts of a log's state that replication decisions depend on.
 pub trait LogView {
     /// Returns the log start offset.
     fn start(&self) -> Offset;
@@ -136,8 +136,8 @@ enum FetchState {
 impl Follower {
     /// Starts to follow a leader.
     ///
-    /// A log with leader epochs is fetched at once, and the leader detects a divergence. A log without them is
-    /// truncated to its high watermark first.
+    /// If the log has leader epochs, fetching starts at once, and the leader detects any divergence. Otherwise the log
+    /// is truncated to its high watermark first.
     pub fn new(leader_epoch: LeaderEpoch, log: &impl LogView) -> (Self, FollowerStep) {
         let last_epoch = log.latest_epoch();
         let (fetch_offset, state, step) = match last_epoch {
@@ -256,7 +256,7 @@ impl Follower {
     /// (`fetchOffsetAndTruncate`).
     ///
     /// A log that is longer than the leader's, after an unclean election, is truncated to `end`. A log that ends below
-    /// the leader's log start offset restarts there.
+    /// the leader's log start offset is emptied and restarts at `start`.
     pub fn on_leader_offsets(&mut self, start: Offset, end: Offset, log: &impl LogView) -> FollowerStep {
         if end < log.end() {
             FollowerStep::Truncate(end)
@@ -279,7 +279,7 @@ pub(crate) fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) ->
         // This log has no end offset for `epoch`: all its epochs are older, or it has none.
         (_, Offset::NONE) => end.min(log.end()),
         (own, ours) if own == epoch => ours.min(end).min(log.end()),
-        // This log lacks `epoch`: truncate to the end of its previous epoch, which the next round compares.
+        // This log lacks `epoch`: truncate to the end of the epoch before it. The next round compares that epoch.
         (_, ours) => ours.min(log.end()),
     }
 }

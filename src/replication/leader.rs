@@ -4,13 +4,14 @@
 //!
 //! 1. Create it with [`Leader::new`] when this broker becomes leader, with the log end offset at that time.
 //! 2. Call [`Leader::on_appended`] after each append, [`Leader::on_follower_fetch`] for each fetch of a follower, and
-//!    [`Leader::on_metadata`], [`Leader::on_brokers_changed`] and [`Leader::on_config`] when these change.
+//!    [`Leader::on_metadata`], [`Leader::on_brokers_changed`] and [`Leader::on_config`] when the partition
+//!    registration, the broker registrations or the configuration change, respectively.
 //! 3. Call [`Leader::on_tick`] at least twice per `replica.lag.time.max.ms`, so that lagging followers leave the ISR.
-//! 4. Each of these returns [`LeaderEffects`]. Publish the new high watermark, and send the ISR change to the controller
-//!    (AlterPartition).
-//! 5. Pass the result to [`Leader::on_isr_change_result`]. One ISR change is in flight at a time.
+//! 4. Each of these returns [`LeaderEffects`]. Publish the new high watermark, and send the ISR change to the
+//!    controller (AlterPartition).
+//! 5. Pass the response to [`Leader::on_isr_change_result`]. One ISR change is in flight at a time.
 //!
-//! Drop it when another broker becomes leader.
+//! Drop the [`Leader`] when another broker becomes leader.
 
 mod high_watermark;
 mod isr;
@@ -98,7 +99,7 @@ pub struct IsrConfig {
 impl Leader {
     /// Starts a leader epoch on a broker that did not lead the partition before.
     ///
-    /// `end` is the log end offset, and `high_watermark` the one this replica learned as a follower.
+    /// `end` is the log end offset, and `high_watermark` is the high watermark that this replica learned as a follower.
     pub fn new(
         broker_id: NodeId,
         leadership: PartitionLeadership,
@@ -205,7 +206,7 @@ impl Leader {
         Ok(LeaderEffects { isr_change, start_moved, ..raised })
     }
 
-    /// Proposes to remove followers from the ISR that have not caught up for `replica.lag.time.max.ms`. Followers
+    /// Proposes an ISR without the followers that have not caught up for `replica.lag.time.max.ms`. Followers
     /// outside the ISR that have lagged for that long stop holding back the high watermark.
     pub fn on_tick(&mut self, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
         let isr_change = self.shrink(now, brokers);

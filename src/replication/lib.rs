@@ -1,5 +1,5 @@
-//! Decisions about one replica of a partition, without I/O: the caller passes time, random numbers and bytes, and
-//! carries out what is returned.
+//! Decisions about one replica of a partition, without I/O: the caller supplies the time, random numbers and bytes, and
+//! carries out the returned actions.
 //!
 //! Nothing here reads a clock, touches a file or sends a request. `storage` and `broker` do that.
 //!
@@ -15,7 +15,7 @@
 //!   leader, and what to do with each partition of the response.
 //! - [`fetch_sessions`] is the broker's side of incremental fetch sessions (KIP-227, `FetchManager`).
 //! - [`throttle`] measures replication traffic against its quota (KIP-73, `ReplicationQuotaManager`).
-//! - [`alter_log_dirs`] lets a future log catch up with the current one, and decides when to promote it (KIP-113,
+//! - [`alter_log_dirs`] lets a future log catch up with the current one, and decides on promotion (KIP-113,
 //!   `ReplicaAlterLogDirsThread`).
 
 pub mod alter_log_dirs;

@@ -35,7 +35,8 @@ pub struct Producers {
     /// Completed transactions by their first offset, with the offset of their marker. The marker may not be replicated
     /// yet.
     unreplicated: BTreeMap<Offset, Offset>,
-    /// Verifications of transactions that are not open here. Only the leader has them; snapshots do not contain them.
+    /// Verifications of transactions that are not yet open on this partition. Only the leader has them; snapshots do
+    /// not contain them.
     verifications: BTreeMap<ProducerId, Verification>,
     /// The offset after the last batch in this state.
     end_offset: Offset,
@@ -158,8 +159,8 @@ impl Producers {
         match entry {
             Some(entry) => entry.check(batch, origin)?,
             // Require sequence 0 on a partition that never had a record, where no producer state can have expired. A
-            // higher sequence means that the batch overtook an earlier one, whose retries would fail forever if this
-            // one were accepted (KAFKA-15591).
+            // higher sequence means that the batch overtook an earlier batch. Accepting it would make every retry of
+            // the earlier batch fail (KAFKA-15591).
             None if origin == AppendOrigin::Client
                 && self.end_offset == Offset(0)
                 && batch.base_sequence != Sequence(0) =>
@@ -245,7 +246,7 @@ impl Producers {
     }
 
     /// Removes producers that have been idle for `expiration_ms` (`producer.id.expiration.ms`) and have no open
-    /// transaction. Returns how many.
+    /// transaction. Returns the number removed.
     pub fn expire(&mut self, now: Timestamp, expiration_ms: i64) -> usize {
         self.verifications.retain(|_, verification| !verification.is_expired(now, expiration_ms));
         let before = self.producers.len();
@@ -253,7 +254,7 @@ impl Producers {
         before - self.producers.len()
     }
 
-    /// Returns the offset after the last batch in this state. A snapshot taken now is named after it.
+    /// Returns the offset after the last batch in this state. A snapshot taken now is named after this offset.
     pub fn end_offset(&self) -> Offset {
         self.end_offset
     }

@@ -8,12 +8,12 @@ use std::collections::{BTreeSet, VecDeque};
 
 use model::{NodeId, PartitionIndex, Timestamp};
 
-/// A rate in bytes per second over the last samples, with a quota.
+/// A rate in bytes per second over the most recent sample windows, and the quota that limits it.
 ///
 /// Bytes are counted after they were sent, so the quota holds on average. One response can exceed one second's quota,
 /// and then nothing more is sent until the average is below the quota.
 ///
-/// Call [`Throttle::record`] after each transfer of throttled replicas, and [`Throttle::free_at`] or
+/// Call [`Throttle::record`] after each transfer for throttled replicas, and [`Throttle::free_at`] or
 /// [`Throttle::is_exceeded`] before the next one.
 #[derive(Debug)]
 pub struct Throttle {
@@ -67,7 +67,8 @@ impl Throttle {
         self.free_at(now).is_some()
     }
 
-    /// Returns when the rate will be within the quota again if nothing more is sent, or `None` if it already is.
+    /// Returns the time at which the rate will be within the quota again if nothing more is sent, or `None` if it
+    /// already is.
     pub fn free_at(&mut self, now: Timestamp) -> Option<Timestamp> {
         if self.bound == i64::MAX {
             return None;

@@ -58,12 +58,12 @@ pub struct Rules {
     pub after_max_ms: i64,
     /// `max.message.bytes`: the size limit of a batch, in bytes including its header.
     pub max_message_bytes: usize,
-    /// The size limit of a decompressed batch, in bytes. Kafka has no such limit. By default it is the largest
-    /// uncompressed request (`socket.request.max.bytes`).
+    /// The size limit of a decompressed batch, in bytes. Kafka has no such limit. The default equals the size limit of
+    /// a request (`socket.request.max.bytes`).
     pub max_decompressed_bytes: usize,
     /// `max.decompressed.message.bytes`: the size limit of the key and value of a compressed record, in bytes.
     pub max_decompressed_record_bytes: usize,
-    /// True if the request may contain zstd: since Produce 7 (KIP-110).
+    /// True if the request may contain zstd: since Produce v7 (KIP-110).
     pub zstd_allowed: bool,
     /// The source of the append.
     pub origin: AppendOrigin,
@@ -90,7 +90,7 @@ impl Default for Rules {
 /// Batches that may be appended. Base offsets and leader epochs are assigned by the log, unless the origin keeps them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validated {
-    /// The bytes to append: the original ones, or rebuilt ones where Kafka rebuilds. Whole batches only.
+    /// The bytes to append: the original ones, unless the batch was patched or rebuilt. Whole batches only.
     pub bytes: Bytes,
     /// One entry for each batch, in order. A client's request always has exactly one.
     pub batches: Vec<BatchInfo>,
@@ -98,7 +98,7 @@ pub struct Validated {
     pub offsets: i64,
     /// The largest timestamp of all records, or -1.
     pub max_timestamp: Timestamp,
-    /// The broker's time with LogAppendTime, else -1. Returned in the Produce response.
+    /// The broker's time if the topic uses LogAppendTime, else -1. Returned in the Produce response.
     pub append_time: Timestamp,
     /// The source of the append.
     pub origin: AppendOrigin,
@@ -132,8 +132,9 @@ impl ValidationError {
 
 /// Validates `batches` against `rules`, and converts them where Kafka does.
 ///
-/// A client's bytes are returned unchanged, unless the log sets the timestamps (the header is patched) or uses a
-/// different codec (the batch is rebuilt). An incomplete batch at the end is dropped.
+/// A client's bytes are usually returned unchanged. The header is patched if its timestamp type or maximum timestamp
+/// must change. The batch is rebuilt if the topic uses a different codec, or if compressed records have wrong offsets.
+/// An incomplete batch at the end is dropped.
 pub fn validate(batches: &Bytes, rules: &Rules, now: Timestamp) -> Result<Validated, ValidationError> {
     check::validate(batches, rules, now)
 }

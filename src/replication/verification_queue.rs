@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use model::{ErrorCode, ProducerIdAndEpoch, TopicPartition};
 
-/// The number of partitions after which a request takes no more transactions.
+/// Once a request contains this many partitions, no more transactions are added to it.
 const MAX_PARTITIONS: usize = 10_000;
 
 /// A transaction to be verified, and its waiter.
@@ -42,9 +42,9 @@ impl<W> VerificationQueue<W> {
     /// Adds a transaction. Returns true if the caller has to start sending.
     ///
     /// Each transactional id is queued at most once, which bounds the queue by the number of producers. For a
-    /// duplicate, `reject` is called with one of the two waiters: the one with the lower epoch
-    /// (INVALID_PRODUCER_EPOCH), or for equal epochs the earlier one, which the client has given up on
-    /// (NETWORK_EXCEPTION).
+    /// duplicate, `reject` is called with one of the two waiters. The waiter with the lower producer epoch gets
+    /// INVALID_PRODUCER_EPOCH. If the epochs are equal, the client has retried, so the earlier waiter gets
+    /// NETWORK_EXCEPTION.
     pub fn add(&mut self, new: UnverifiedTransaction<W>, reject: impl FnOnce(W, ErrorCode)) -> bool {
         match self.waiting.iter_mut().find(|waiting| waiting.id == new.id) {
             None => self.waiting.push_back(new),
@@ -105,23 +105,23 @@ mod tests {
     #[test]
     fn transactions_are_collected_while_a_request_is_in_flight() {
         let mut queue = VerificationQueue::default();
-        let unexpected = |_, _| panic!("no transaction is rejected");
-        assert!(queue.add(transaction("a", 0, 1, 1), unexpected), "the first one starts the sending");
+        let unexpected = |_, _| panic!("a transaction was unexpectedly rejected");
+        assert!(queue.add(transaction("a", 0, 1, 1), unexpected), "the first caller should be told to start sending");
         assert_eq!(waiters(&queue.next_request()), [1]);
         assert!(!queue.add(transaction("b", 0, 2, 1), unexpected));
         assert!(!queue.add(transaction("a", 0, 3, 1), unexpected));
         assert_eq!(waiters(&queue.next_request()), [2, 3]);
         assert!(queue.next_request().is_empty());
-        assert!(queue.add(transaction("b", 0, 4, 1), unexpected), "the sending had ended");
+        assert!(queue.add(transaction("b", 0, 4, 1), unexpected), "sending should restart after the queue was drained");
     }
 
     #[test]
     fn a_transactional_id_is_queued_at_most_once() {
         let mut queue = VerificationQueue::default();
         assert_eq!(add(&mut queue, "a", 3, 1), None);
-        assert_eq!(add(&mut queue, "a", 3, 2), Some((1, ErrorCode::NetworkException)), "the client sends again");
+        assert_eq!(add(&mut queue, "a", 3, 2), Some((1, ErrorCode::NetworkException)), "the client has retried");
         assert_eq!(add(&mut queue, "a", 4, 3), Some((2, ErrorCode::InvalidProducerEpoch)));
-        assert_eq!(add(&mut queue, "a", 3, 4), Some((4, ErrorCode::InvalidProducerEpoch)), "the new one is fenced");
+        assert_eq!(add(&mut queue, "a", 3, 4), Some((4, ErrorCode::InvalidProducerEpoch)), "epoch 3 should be fenced");
         assert_eq!(waiters(&queue.next_request()), [3]);
     }
 
@@ -129,7 +129,7 @@ mod tests {
     fn requests_have_a_limited_size() {
         let mut queue = VerificationQueue::default();
         for (waiter, id) in (0..).zip(["a", "b", "c"]) {
-            queue.add(transaction(id, 0, waiter, 6_000), |_, _| panic!("no transaction is rejected"));
+            queue.add(transaction(id, 0, waiter, 6_000), |_, _| panic!("a transaction was unexpectedly rejected"));
         }
         assert_eq!(waiters(&queue.next_request()), [0, 1]);
         assert_eq!(waiters(&queue.next_request()), [2]);

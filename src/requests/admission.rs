@@ -45,7 +45,7 @@ impl Admission {
     }
 }
 
-/// Returns true if a request may take long: it has many entries, or an API whose response may be large for each entry.
+/// Returns true if a request may take long: it has many entries, or its API can be expensive even with few entries.
 fn is_long(api: ApiKey, entries: usize) -> bool {
     match api {
         ApiKey::DescribeConfigs

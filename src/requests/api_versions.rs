@@ -1,4 +1,5 @@
-//! The response to ApiVersions 0 to 4: the supported APIs, and the supported and finalized features (KIP-511, KIP-584).
+//! The response to ApiVersions v0 to v4: the supported APIs, and the supported and finalized features (KIP-511,
+//! KIP-584).
 
 use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};

@@ -1,9 +1,9 @@
 //! SASL authentication on a connection (`SaslServerAuthenticator`; KIP-43, KIP-152, KIP-368).
 //!
 //! The client chooses a mechanism with SaslHandshake. Then it sends the tokens of the mechanism: in SaslAuthenticate
-//! requests, or as frames without a header after version 0 of the handshake. Only ApiVersions may precede the
-//! handshake. A session that expires can be renewed by another authentication; otherwise its next request closes the
-//! connection.
+//! requests, or as frames without a header if it used SaslHandshake v0. Only ApiVersions may precede the
+//! handshake. A client renews an expiring session by re-authenticating. Once the session has expired, any other request
+//! closes the connection.
 
 use std::sync::Arc;
 
@@ -24,8 +24,8 @@ use crate::credentials::{ClientVerifier, Exchange};
 use crate::text::{text, text_or_null};
 use crate::{CredentialStore, FileSlice, SaslListener};
 
-/// Minimum time between two re-authentications, in milliseconds (`KafkaChannel`). The first one may come at any time: the
-/// client may have connected with a token that was about to expire.
+/// Minimum time between two re-authentications, in milliseconds (`KafkaChannel`). The first re-authentication may come
+/// at any time: the client may have connected with a token that was about to expire.
 const MIN_REAUTHENTICATION_INTERVAL_MS: u64 = 1_000;
 
 /// The authentication of one client.
@@ -87,7 +87,7 @@ impl Authenticator {
         Self { verifier: ClientVerifier { listener, store }, state }
     }
 
-    /// Returns the size limit in bytes of the next request; `None` once the client is authenticated.
+    /// Returns the next request's size limit, in bytes; `None` once the client is authenticated.
     pub(crate) fn request_max_bytes(&self) -> Option<i32> {
         let is_complete = matches!(self.state.lock().step, Step::Complete);
         (!is_complete).then_some(self.verifier.listener.max_receive_size)

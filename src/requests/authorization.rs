@@ -15,7 +15,8 @@ use wire::{Context, Session};
 /// Apache Kafka's class name for the only supported authorizer.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-/// Returns the authorizer of `authorizer.class.name`; `None` if it is not set, so that all clients may do everything.
+/// Returns the authorizer that `authorizer.class.name` selects. `None` means that none is set and everything is
+/// allowed.
 ///
 /// # Errors
 /// A message, if the class is not supported or `super.users` is invalid.
@@ -51,7 +52,8 @@ struct Rights {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Audit {
     Attempt,
-    /// A denial is logged at trace level only: another permission may still authorize the request.
+    /// A denial is logged at trace level only: another permission may still authorize the request, or the check only
+    /// filters a list.
     Alternative,
     Query,
 }
@@ -139,8 +141,8 @@ impl Authorization {
         if is_authorized { Ok(()) } else { Err(ApiError::new(code, message)) }
     }
 
-    /// As [`Self::cluster`], for requests that a permission on the resource itself also authorizes. A denial is logged
-    /// at trace level only.
+    /// As [`Self::cluster`], for requests that need a permission on either the cluster or the resource itself. A denial
+    /// is logged at trace level only.
     pub fn cluster_or_resource(&self, operation: AclOperation) -> bool {
         self.decide(operation, ResourceType::Cluster, CLUSTER, Audit::Alternative)
     }
@@ -162,8 +164,8 @@ impl Authorization {
         unique.filter(|name| !self.topic(operation, name)).map(str::to_owned).collect()
     }
 
-    /// Returns true if the client may perform `operation` on at least one topic. Idempotent producers need this for
-    /// WRITE.
+    /// Returns true if the client may perform `operation` on at least one topic. An idempotent producer is authorized
+    /// if it may WRITE to some topic.
     pub fn any_topic(&self, operation: AclOperation) -> bool {
         self.0.as_ref().is_none_or(|rights| {
             rights.is_loaded

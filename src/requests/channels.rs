@@ -41,11 +41,11 @@ pub struct UserListener {
 }
 
 impl UserListener {
-    /// Chooses the first listener that takes a password. Users need no password only if no listener authenticates its
-    /// clients. `address` returns the host and port of a listener for clients.
+    /// Chooses the first listener that takes a password. If no listener authenticates its clients, chooses the first
+    /// listener instead. `address` maps a listener's name to its advertised host and port.
     ///
     /// # Errors
-    /// Clients are authenticated, but not by a password. Or the TLS configuration is invalid.
+    /// Some listener authenticates its clients but none takes a password, or the TLS or SASL configuration is invalid.
     pub fn new(config: &SharedConfig, address: impl Fn(&str) -> Option<(String, u16)>) -> Result<Self, String> {
         let current = config.load_full();
         let listeners = &current.listeners;

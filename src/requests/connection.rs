@@ -20,7 +20,7 @@ pub struct Connection {
     session: Arc<Session>,
     /// Address and listener of the client.
     pub peer: PeerInfo,
-    /// The latency histograms in which the last request is recorded; `None` if it is not measured.
+    /// The latency histograms for the most recent request; `None` if that request is not measured.
     pub request_times: Option<Arc<RequestTimes>>,
     /// The authentication of the client, on listeners with SASL.
     authenticator: Option<Box<Authenticator>>,
@@ -91,7 +91,7 @@ impl Connection {
         }
     }
 
-    /// Converts a handler's outcome for `net`.
+    /// Converts a handler's outcome to the type that the `net` crate expects.
     pub fn finish(&self, outcome: Result<wire::EncodedResponse<FileSlice>, InvalidRequest>) -> RequestOutcome {
         match outcome {
             Ok(outcome) => to_net_outcome(outcome),
@@ -103,7 +103,7 @@ impl Connection {
     }
 }
 
-/// Closes the connection after a response.
+/// Marks a response as the last one, so that the connection is closed once the response is sent.
 pub(crate) fn close_after(outcome: RequestOutcome) -> RequestOutcome {
     let last = |response| match response {
         Response::Chunks(chunks) => Response::Last(chunks),
@@ -176,9 +176,9 @@ mod tests {
         let peer = ([127, 0, 0, 1], 1).into();
         let peer = PeerInfo { listener: "PLAINTEXT".into(), peer, local: peer, certificate: None, number: 1 };
         let config = NodeConfig::from_settings(preset::single_node()).unwrap();
-        let mut connection = Connection::new(peer, &config, || unreachable!("the listener has no SASL"));
+        let mut connection = Connection::new(peer, &config, || unreachable!("only SASL should need the store"));
         let api = Api { key: ApiKey::ApiVersions, min: 0, max: 4, shape: &wire::request_shapes::ApiVersions };
-        // ApiVersions 0.
+        // The frame is an ApiVersions v0 request.
         let request = |connection: &Connection| {
             let mut frame = Bytes::from_static(&[0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff]);
             connection.decode_header(&[api], &mut frame).unwrap()

@@ -49,7 +49,7 @@ impl ClientVerifier {
         }
     }
 
-    /// Evaluates the next token of a client.
+    /// Evaluates the client's next SASL token.
     pub(crate) async fn evaluate(&self, exchange: &mut Exchange, token: &[u8]) -> Result<Evaluation, SaslError> {
         match exchange {
             Exchange::Pure(server) => {

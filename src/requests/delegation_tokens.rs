@@ -1,5 +1,5 @@
-//! The secrets of delegation tokens (KIP-48, `DelegationTokenCache`). The metadata has no secrets: each node derives the
-//! HMAC, which is the password, and the SCRAM credentials from `delegation.token.secret.key`.
+//! The secrets of delegation tokens (KIP-48, `DelegationTokenCache`). The metadata has no secrets: each node derives a
+//! token's HMAC (its password) and SCRAM credentials from `delegation.token.secret.key`.
 
 use std::collections::BTreeMap;
 

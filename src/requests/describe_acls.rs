@@ -1,4 +1,4 @@
-//! The response to DescribeAcls 1 to 3 (`AclApis.handleDescribeAcls`), and the conversion of ACLs for the codec.
+//! The response to DescribeAcls v1 to v3 (`AclApis.handleDescribeAcls`).
 
 use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};

@@ -1,4 +1,4 @@
-//! The response to DescribeConfigs 1 to 4: configurations with their sources and synonyms (KIP-133, KIP-226).
+//! The response to DescribeConfigs v1 to v4: configurations with their sources and synonyms (KIP-133, KIP-226).
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,7 @@ pub async fn describe(
             };
             let result = match configs {
                 Err(ConfigError(code, message)) => {
-                    // Empty instead of null, as in Apache Kafka.
+                    // As in Apache Kafka, a missing message is sent as an empty string, not as null.
                     let message = text(message.unwrap_or_default());
                     result.with_error_code(code.code()).with_error_message(Some(message))
                 }

@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 use security::bearer_token::{Claims, TokenRejection};
 use tracing::{info, warn};
 
-/// Minimum interval between fetches of the keys, in milliseconds. An unknown key triggers a fetch, as it may be new.
+/// Minimum interval between fetches of the keys, in milliseconds. Without this limit, every token with an unknown key
+/// id would trigger a fetch.
 const MIN_INTERVAL_MS: u64 = 10_000;
 
 /// The JWKS URL and its refresh interval.
@@ -83,7 +84,7 @@ impl JsonWebKeys {
     /// Verifies the signature of a token, and returns its claims.
     ///
     /// # Errors
-    /// The signature is invalid, or there is no such key.
+    /// The token is malformed, no key matches its header, or its signature is invalid.
     pub(crate) fn verify(&self, source: &KeySource, token: &str) -> Result<Claims, TokenRejection> {
         let header = decode_header(token).map_err(|error| TokenRejection::new(error.to_string()))?;
         let keys = self.set(&source.url).keys.load_full();

@@ -7,7 +7,7 @@
 //! - [`JsonWebKeys`] caches the keys that verify OAUTHBEARER tokens.
 //! - [`inter_broker_channel`] and [`controller_channel`] configure connections to other nodes; [`UserListener`]
 //!   configures the connections of console users.
-//! - [`FileSlice`] is a part of a response that is sent from a file, [`ListResponse`] a response with one long list.
+//! - [`FileSlice`] is a response part that is sent from a file; [`ListResponse`] is a response with one long list.
 //! - [`own_requests`] handles the requests that a node sends to itself.
 //! - [`api_versions`] and [`describe_configs`] build the responses common to brokers and controllers.
 

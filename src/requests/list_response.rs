@@ -1,5 +1,5 @@
-//! Responses that are one long list, encoded element by element: a few small requests must not exhaust the broker's
-//! memory.
+//! Responses that consist of one long list. A small request can ask for a huge list, so the list is encoded element by
+//! element and limited in size, to protect the broker's memory.
 
 use host::task::TimeSlice;
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
@@ -8,14 +8,14 @@ use wire::{Context, HandlerResponse};
 
 use crate::FileSlice;
 
-/// Size limit in bytes of such a response: librdkafka rejects larger ones (`receive.message.max.bytes`).
+/// Size limit in bytes of a list response: librdkafka rejects larger ones (`receive.message.max.bytes`).
 const MAX_BYTES: usize = 100_000_000;
 /// Responses up to this size in bytes are built concurrently; only one at a time may grow larger.
 const FREE_BYTES: usize = 1 << 20;
 /// The permit to grow beyond [`FREE_BYTES`].
 static LARGE: Semaphore = Semaphore::const_new(1);
 
-/// Error message sent with POLICY_VIOLATION, the error of elements beyond the size limit.
+/// Elements beyond the size limit fail with POLICY_VIOLATION and this message.
 pub const TOO_LARGE: &str = "The response has reached its size limit; request fewer entries at a time.";
 
 /// A response with one list. Create it, [`push`](Self::push) each element, and [`finish`](Self::finish). Once it

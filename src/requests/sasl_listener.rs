@@ -18,7 +18,7 @@ const SIGNED_TOKENS: [&str; 2] = [
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
 ];
-/// The callback handler for tokens without a signature, which is the default.
+/// The default callback handler, which accepts unsigned tokens.
 const UNSECURED_TOKENS: &str =
     "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
 
@@ -190,8 +190,8 @@ fn kerberos_rules(config: &NodeConfig, listener: &str) -> Result<KerberosRules, 
     Ok(KerberosRules { login: kerberos_login(config, listener)?, short_namer })
 }
 
-/// Returns the Kerberos principal of this node on a listener. It is also used to connect to the same listener on other
-/// nodes.
+/// Returns the Kerberos login of this node on a listener. The login is also used to connect to the same listener on
+/// other nodes.
 pub(crate) fn kerberos_login(config: &NodeConfig, listener: &str) -> Result<KerberosLogin, String> {
     if !kerberos::IS_SUPPORTED {
         return Err(format!("listener {listener}: the SASL mechanism GSSAPI needs a build with `--features gssapi`"));
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kerberos_needs_a_build_option() {
+    fn kerberos_needs_the_gssapi_feature() {
         let mut settings = preset::single_node();
         settings
             .insert("listener.security.protocol.map".into(), "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT".into());

@@ -1,4 +1,4 @@
-//! The response to DescribeUserScramCredentials 0 (KIP-554, `ScramImage.describe`).
+//! The response to DescribeUserScramCredentials v0 (KIP-554, `ScramImage.describe`).
 
 use std::collections::BTreeMap;
 

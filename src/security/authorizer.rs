@@ -28,7 +28,7 @@ pub struct Client {
 pub enum Rule {
     /// The principal is a super user.
     SuperUser,
-    /// This ACL decides.
+    /// This ACL allows or denies the operation.
     Acl(Box<Acl>),
     /// No ACL matches. The operation is allowed only if no ACL covers the resource and `allow.everyone.if.no.acl.found`
     /// is true.
@@ -137,7 +137,7 @@ impl Authorizer {
             return Rule::SuperUser;
         }
         let mut search = Search { client, operation, resource, allow: None, is_covered: false };
-        // ACLs for this name and its prefixes first, then those for all names.
+        // Scan the ACLs for this name and its prefixes first, then those for the wildcard name `*`.
         let deny = search.scan(acls, resource.1, PatternType::Unknown);
         let deny = deny.or_else(|| search.scan(acls, WILDCARD, PatternType::Literal));
         match deny.or(search.allow) {
@@ -193,7 +193,7 @@ struct Search<'a> {
     client: &'a Client,
     operation: AclOperation,
     resource: (ResourceType, &'a str),
-    /// The last ACL that allows the operation.
+    /// The most recently scanned ACL that allows the operation.
     allow: Option<&'a Acl>,
     /// True if some ACL covers the resource, even one for another principal.
     is_covered: bool,

@@ -40,7 +40,7 @@ impl BearerToken {
         };
         let claims = claims.ok_or("the token is malformed")?;
         let time = |name: &str| claims.get(name).and_then(Value::as_f64).map(|seconds| (seconds * 1_000.0) as i64);
-        let expires_at_ms = time("exp").ok_or("the token has no exp")?;
+        let expires_at_ms = time("exp").ok_or("the token has no exp claim")?;
         Ok(Self { value: value.to_owned(), issued_at_ms: time("iat"), expires_at_ms })
     }
 }
@@ -154,7 +154,7 @@ impl fmt::Debug for TokenRequest {
 }
 
 impl TokenRequest {
-    /// Builds the request. The id, secret and scope are not URL-encoded, as in Apache Kafka's brokers.
+    /// Builds the request. Like Apache Kafka's brokers, it does not URL-encode the id, secret or scope.
     pub fn new(id: &str, secret: &str, scope: Option<&str>) -> Self {
         let authorization = format!("Basic {}", STANDARD.encode(format!("{}:{}", id.trim(), secret.trim())));
         let scope = scope.map(str::trim).filter(|scope| !scope.is_empty()).map(|scope| format!("&scope={scope}"));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn brokers_accept_the_tokens_that_are_made_here() {
+    fn generated_unsecured_tokens_pass_validation() {
         let all = options(&[
             ("LoginStringClaim_sub", "node"),
             ("LoginListClaim_scope", "|read|write"),
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_are_replaced_before_they_expire() {
+    fn tokens_are_refreshed_before_they_expire() {
         let rules =
             RefreshRules { window_factor: 0.8, window_jitter: 0.05, min_period_seconds: 60, buffer_seconds: 300 };
         let refresh = |issued: Option<i64>, lifetime_seconds: i64, random: f64| {
@@ -219,14 +219,14 @@ mod tests {
         };
         assert_eq!(refresh(Some(NOW.0), 3_600, 0.0), 2_880);
         assert_eq!(refresh(None, 3_600, 1.0), 3_060);
-        assert_eq!(refresh(None, 1_000, 0.0), 700, "the buffer before the end");
-        assert_eq!(refresh(Some(0), 400, 0.0), 100, "it was issued long ago");
-        assert_eq!(refresh(Some(NOW.0 - 9_000_000), 400, 0.0), 60, "the shortest period");
-        assert_eq!(refresh(None, 100, 0.0), 80, "no time for buffers");
+        assert_eq!(refresh(None, 1_000, 0.0), 700, "the refresh should come `buffer_seconds` before expiry");
+        assert_eq!(refresh(Some(0), 400, 0.0), 100, "the buffer should also apply to a token issued earlier");
+        assert_eq!(refresh(Some(NOW.0 - 9_000_000), 400, 0.0), 60, "the minimum period should apply");
+        assert_eq!(refresh(None, 100, 0.0), 80, "a short lifetime should disable the minimum period and buffer");
     }
 
     #[test]
-    fn requests_for_tokens_are_those_of_apache_kafka() {
+    fn token_requests_match_apache_kafka() {
         let request = TokenRequest::new(" a", "b", Some("x:y "));
         assert_eq!(request.authorization, "Basic YTpi");
         assert_eq!(request.body, "grant_type=client_credentials&scope=x:y");

@@ -22,7 +22,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
-/// Why a token is rejected. Clients get its `Display`, which does not include the reason.
+/// Why a token is rejected. Clients receive only the `Display` output, which omits the `reason` field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenRejection {
     /// The list of all required scopes, if the token lacks any of them.
@@ -87,12 +87,12 @@ impl UnsecuredTokenRules {
     pub fn validate(&self, token: &str, now: Timestamp) -> Result<AuthenticatedUser, TokenRejection> {
         let parts: Vec<&str> = token.split('.').collect();
         let [header, claims, ""] = parts[..] else {
-            return Err(invalid("a token without a signature has three parts, of which the last one is empty"));
+            return Err(invalid("an unsigned token must have three parts, and the last one must be empty"));
         };
         let header = decode(header).ok_or_else(|| invalid("the header is malformed"))?;
         let claims = decode(claims).ok_or_else(|| invalid("the claims are malformed"))?;
         if header.get("alg") != Some(&Value::from("none")) {
-            return Err(invalid("the algorithm is not none"));
+            return Err(invalid("the alg header of an unsigned token must be 'none'"));
         }
         let time = |name: &str| match claims.get(name) {
             None => Ok(None),
@@ -100,7 +100,7 @@ impl UnsecuredTokenRules {
         };
         let (expires, issued) = (time("exp")?.ok_or_else(|| invalid("exp is missing"))?, time("iat")?);
         let user = claims.get(&self.principal_claim).and_then(Value::as_str).filter(|name| !name.trim().is_empty());
-        let user = user.ok_or_else(|| invalid(format!("{} is not a name", self.principal_claim)))?;
+        let user = user.ok_or_else(|| invalid(format!("the {} claim holds no user name", self.principal_claim)))?;
         let scope = self.scope(&claims)?;
 
         let now = now.0 as f64;
@@ -175,7 +175,7 @@ impl SignedTokenRules {
         self.check_scope(claims)?;
         let user = claim(claims, &self.principal_claim).and_then(Value::as_str).map(str::trim);
         let user = user.filter(|name| !name.is_empty());
-        let user = user.ok_or_else(|| invalid(format!("{} is not a name", self.principal_claim)))?;
+        let user = user.ok_or_else(|| invalid(format!("the {} claim holds no user name", self.principal_claim)))?;
         let expires_at_ms = Some(expires.saturating_mul(1_000));
         Ok(AuthenticatedUser { expires_at_ms, ..AuthenticatedUser::new(user.to_owned()) })
     }
@@ -216,7 +216,7 @@ impl SignedTokenRules {
             return Err(invalid("it is not valid yet"));
         }
         if expires < 0 || issued < 0 {
-            return Err(invalid("a time is negative"));
+            return Err(invalid("exp or iat is negative"));
         }
         Ok(expires)
     }
@@ -314,6 +314,6 @@ mod tests {
             assert!(validate(&claims).is_err(), "{claims}");
         }
         let any = SignedTokenRules { audiences: Vec::new(), ..rules.clone() };
-        assert!(any.validate(valid.as_object().unwrap(), NOW).is_err(), "it is for an audience that nobody expects");
+        assert!(any.validate(valid.as_object().unwrap(), NOW).is_err(), "an unexpected audience should be rejected");
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha512;
 
-/// Returns the HMAC of a token, whose base64 form is the password for SCRAM (`DelegationTokenManager.createHmac`).
+/// Returns the HMAC of a token (`DelegationTokenManager.createHmac`). The base64-encoded HMAC is the SCRAM password.
 pub fn delegation_token_hmac(secret: &str, token_id: &str) -> Bytes {
     // Cannot fail: HMAC accepts keys of any length.
     let Ok(mac) = Hmac::<Sha512>::new_from_slice(secret.as_bytes()) else { return Bytes::new() };

@@ -50,7 +50,7 @@ pub struct KerberosShortNamer(Vec<Rule>);
 
 #[derive(Clone, Debug)]
 enum Rule {
-    /// `DEFAULT`: the first component of principals in the default realm.
+    /// `DEFAULT`: maps a principal in the default realm to its first component.
     Default,
     Replace(Replace),
 }

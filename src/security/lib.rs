@@ -1,7 +1,7 @@
-//! Decisions about security, without I/O.
+//! Authentication and authorization logic, without I/O.
 //!
 //! - [`Authorizer`] uses the ACLs in the metadata to decide whether a client may perform an operation.
-//! - [`SaslServer`] evaluates the tokens of a client that authenticates, [`SaslClient`] produces them.
+//! - [`SaslServer`] evaluates the SASL tokens that a client sends; [`SaslClient`] produces them.
 //! - [`scram`] derives the credentials that the metadata log stores.
 //! - [`bearer_token`] validates the OAUTHBEARER tokens of clients; [`bearer_login`] handles this node's own tokens.
 //! - [`jaas`] parses the login modules in `sasl.jaas.config`, which contain the passwords for PLAIN.

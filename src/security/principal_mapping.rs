@@ -12,7 +12,7 @@ pub struct SslPrincipalMapper(Vec<Rule>);
 
 #[derive(Clone, Debug)]
 enum Rule {
-    /// `DEFAULT`: the whole name.
+    /// `DEFAULT`: uses the distinguished name unchanged.
     Default,
     /// `RULE:pattern/replacement/case`.
     Replace {

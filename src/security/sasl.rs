@@ -125,7 +125,7 @@ impl Mechanism {
         }
     }
 
-    /// Returns the Java class of its login module, without the package.
+    /// Returns the Java class of the mechanism's login module, without the package.
     pub fn login_module(self) -> &'static str {
         match self {
             Self::Plain => "PlainLoginModule",
@@ -205,7 +205,7 @@ mod tests {
         for mechanism in [Mechanism::Plain, Mechanism::Scram(ScramMechanism::Sha512)] {
             assert_eq!(login(mechanism, "alice", "secret"), Ok("alice".to_owned()), "{mechanism:?}");
             let wrong = login(mechanism, "alice", "Secret").unwrap_err();
-            assert_eq!(login(mechanism, "bob", "secret").unwrap_err(), wrong, "the error hides which users exist");
+            assert_eq!(login(mechanism, "bob", "secret").unwrap_err(), wrong, "errors should hide which users exist");
         }
     }
 }

@@ -122,9 +122,9 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// The same values as `ScramFormatter` of Apache Kafka 4.3.1 computes.
+    /// The expected values come from `ScramFormatter` in Apache Kafka 4.3.1.
     #[test]
-    fn credentials_are_those_of_apache_kafka() {
+    fn credentials_match_apache_kafka() {
         let salt = Bytes::from_static(b"salt");
         let password = ScramMechanism::Sha256.salted_password("secret", &salt, 4_096);
         let credential = ScramMechanism::Sha256.credential(salt.clone(), &password, 4_096);

@@ -10,7 +10,7 @@ use model::{Offset, TopicPartition};
 
 pub use directory::{DirCheckpoints, Limit};
 
-/// Recovery points: all records below are flushed, and recovery starts there.
+/// Recovery points: the offset at which recovery of each log starts. All earlier records are flushed.
 pub const RECOVERY_POINT: &str = "recovery-point-offset-checkpoint";
 /// High watermarks.
 pub const HIGH_WATERMARK: &str = "replication-offset-checkpoint";
@@ -55,7 +55,7 @@ fn replace(dir: &Path, name: &str, offsets: &Offsets) -> std::io::Result<()> {
     host::fs::write_atomically(dir.join(name), to_text(offsets).as_bytes())
 }
 
-/// The text of a checkpoint: version, number of lines, and a line for each partition.
+/// The text of a checkpoint: version, number of partitions, and a line for each partition.
 pub fn to_text(offsets: &Offsets) -> String {
     let mut out = format!("{VERSION}\n{}\n", offsets.len());
     for (at, offset) in offsets {

@@ -23,7 +23,7 @@ pub enum LockError {
     /// The lock file cannot be created or opened.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Another process, Ottla or Apache Kafka, holds the lock.
+    /// Another process (Ottla or Apache Kafka) holds the lock.
     #[error("{} is locked: another broker is using this directory", .0.display())]
     Held(PathBuf),
 }
@@ -114,7 +114,7 @@ pub fn read_clean_shutdown(dir: &Path) -> io::Result<Option<CleanShutdown>> {
     Ok(Some(CleanShutdown { broker_epoch: broker_epoch(&text) }))
 }
 
-/// Removes the clean shutdown marker. A crash from here on counts as unclean.
+/// Removes the clean shutdown marker. Without it, the next startup assumes an unclean shutdown.
 pub fn remove_clean_shutdown(dir: &Path) -> io::Result<()> {
     host::fs::remove_file(dir.join(CLEAN_SHUTDOWN_FILE))?;
     host::fs::sync_dir(dir)
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(clean, Some(CleanShutdown { broker_epoch: Some(BrokerEpoch(14)) }));
         remove_clean_shutdown(dir.path()).unwrap();
         assert_eq!(read_clean_shutdown(dir.path()).unwrap(), None);
-        assert_eq!(broker_epoch(""), None, "markers from before KIP-966 are empty");
+        assert_eq!(broker_epoch(""), None, "an empty marker from before KIP-966 should have no epoch");
         assert_eq!(broker_epoch(r#"{ "brokerEpoch" : -1, "x": 2 }"#), Some(BrokerEpoch(-1)));
     }
 

@@ -4,8 +4,8 @@
 //!
 //! 1. `open` locks the directories and checks their `meta.properties`.
 //! 2. `load` opens every log, with recovery after an unclean shutdown.
-//! 3. `get_or_create_all` returns the logs of partitions, `delete` deletes one.
-//! 4. `tick`, about once a second, does retention, flushes and checkpoints. `flush_sealed` syncs rolled segments, and
+//! 3. `get_or_create_all` returns the logs of the given partitions; `delete` deletes a log.
+//! 4. `tick` runs about once a second, for retention, flushing and checkpointing. `flush_sealed` syncs rolled segments;
 //!    `clean_filthiest` starts a compaction.
 //! 5. `failed` must be called with every storage error. It takes the log directory offline if the disk failed.
 //! 6. `shutdown` closes all logs and writes the clean shutdown markers.

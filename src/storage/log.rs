@@ -146,7 +146,7 @@ struct Writer {
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// True if the recovery point on disk must be lowered before the next roll: it covers the active segment, whose
+    /// True if the recovery point on disk must be lowered before the next roll. It covers the active segment, whose
     /// indexes were rebuilt and are not synced yet.
     is_limited: bool,
     closed: bool,
@@ -218,7 +218,7 @@ impl Log {
             let log_end = self.log_end.read();
             self.high_watermark.fetch_max(offset.min(log_end.end).0, Ordering::AcqRel);
         }
-        // The writer lock is only needed while a transaction is open.
+        // The writer lock is only needed while a transaction is open or its marker is not replicated yet.
         if self.first_unstable.load(Ordering::Acquire) != i64::MAX {
             let mut writer = self.writer.lock();
             writer.producers.on_high_watermark(self.high_watermark());
@@ -264,8 +264,8 @@ impl Log {
         self.failure.get().map(|failure| failure.reason.as_str())
     }
 
-    /// Returns whether the log is offline: its disk or log directory failed, or a change to the log failed midway on
-    /// corrupt files.
+    /// Returns whether the log is offline: its disk or log directory failed, or corrupt files caused a change to the
+    /// log to fail midway.
     pub fn is_offline(&self) -> bool {
         self.failure.get().is_some()
     }

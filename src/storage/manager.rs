@@ -1,7 +1,7 @@
 //! All logs of a broker, in all of its `log.dirs` (`LogManager`). See the crate documentation for the call order.
 //!
 //! A failed log directory goes offline with its logs; the others stay online. The metadata log is not managed here: the
-//! quorum keeps it, in one of these directories or in its own.
+//! quorum keeps it, either in one of these directories or in a separate one.
 
 mod cleaner;
 mod create;
@@ -91,7 +91,7 @@ pub struct LogManager {
     cluster_id: ClusterId,
     dirs: Vec<Directory>,
     logs: RwLock<BTreeMap<TopicPartition, Hosted>>,
-    /// Future logs: copies of logs that are moving between log directories. Locked after `logs`.
+    /// Future logs: copies of logs that are moving between log directories. To hold both locks, lock `logs` first.
     future_logs: RwLock<BTreeMap<TopicPartition, Hosted>>,
     /// The preferred directories of logs that do not exist yet.
     preferred_dirs: Mutex<BTreeMap<TopicPartition, Arc<LogDir>>>,
@@ -110,7 +110,8 @@ struct Directory {
     /// The directory's file lock; `None` after shutdown, or if the directory was never online.
     lock: Mutex<Option<DirLock>>,
     clean: Option<CleanShutdown>,
-    /// All logs of the directory are loaded. Otherwise the shutdown writes neither checkpoints nor its marker.
+    /// True once all logs of the directory are loaded. Until then, a shutdown writes neither the checkpoints nor the
+    /// clean shutdown marker.
     loaded: AtomicBool,
     /// Logs were created or deleted since the directory was last synced.
     changed: AtomicBool,

@@ -9,7 +9,7 @@ use crate::properties;
 /// The file's name, in each log directory.
 pub const FILE_NAME: &str = "meta.properties";
 
-/// The content of `meta.properties`. Only version 1 is supported, which KRaft writes.
+/// The content of `meta.properties`. Only version 1, the KRaft format, is supported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
     /// The cluster id.
@@ -54,7 +54,7 @@ impl MetaProperties {
         }
     }
 
-    /// Writes the file of a directory atomically. `now` goes into the comment that Java writes first.
+    /// Writes the file of a directory atomically. `now` goes into the date comment at the top, as in Java.
     pub fn write(&self, dir: &Path, now: Timestamp) -> Result<(), MetaPropertiesError> {
         host::fs::write_atomically(dir.join(FILE_NAME), self.to_text(now).as_bytes())?;
         // Sync the parent too: the directory itself may have just been created.

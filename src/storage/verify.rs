@@ -1,7 +1,7 @@
 //! Checks a log directory without changing it, for `ottla log verify`.
 //!
-//! [`LogDirCheck::open`] checks the files of the directory itself, and lists its logs. [`LogDirCheck::check`] checks one
-//! of them.
+//! [`LogDirCheck::open`] checks the files of the directory itself, and lists its logs. [`LogDirCheck::check`] checks
+//! one of those logs.
 
 mod log;
 
@@ -75,7 +75,7 @@ impl LogDirCheck {
         Ok((Self { logs, checkpoints }, problems))
     }
 
-    /// Checks one of the logs: its batches with their checksums, indexes, producer snapshots and leader epochs, and its
+    /// Checks one of the logs: its batches (including checksums), indexes, producer snapshots, leader epochs and
     /// checkpointed offsets.
     ///
     /// # Errors

@@ -1,5 +1,5 @@
-//! Client telemetry (KIP-714, `ClientMetricsManager`): clients push their own metrics to a broker, which reports them
-//! with its own. Apache Kafka discards them unless a metrics reporter plug-in is installed.
+//! Client telemetry (KIP-714, `ClientMetricsManager`): clients push their metrics to a broker, which reports them
+//! alongside the broker metrics. Apache Kafka discards them unless a metrics reporter plug-in is installed.
 //!
 //! 1. [`ClientTelemetry::set_subscriptions`] says which metrics clients push, and how often.
 //! 2. [`ClientTelemetry::subscription`] responds to GetTelemetrySubscriptions, [`ClientTelemetry::push`] to PushTelemetry.
@@ -19,7 +19,8 @@ use crate::{Kind, Page};
 use payload::{DataPoint, Series};
 pub use subscription::{ClientInfo, Subscription};
 
-/// The maximum number of clients; the longest idle one is evicted (`ClientMetricsManager.CACHE_MAX_SIZE`).
+/// The maximum number of clients. Beyond it, the least recently seen is evicted
+/// (`ClientMetricsManager.CACHE_MAX_SIZE`).
 const MAX_CLIENTS: usize = 16_384;
 /// The maximum number of series per client. Additional series are dropped.
 const MAX_SERIES: usize = 500;
@@ -81,7 +82,7 @@ pub struct ClientMetric {
     pub value: f64,
 }
 
-/// The id of a client instance, the client, and one of its metrics with the value.
+/// A client instance id, the client, one of its series, and the value of that series.
 type ClientValue<'a> = (Uuid, &'a Client, &'a Series, f64);
 
 /// The metrics that a client is to push, and how often.
@@ -132,7 +133,7 @@ impl ClientTelemetry {
     /// Returns a client's subscription (GetTelemetrySubscriptions). `id` identifies the client instance.
     ///
     /// # Errors
-    /// THROTTLING_QUOTA_EXCEEDED before the push interval is over.
+    /// THROTTLING_QUOTA_EXCEEDED if the client asks again before its push interval is over.
     pub fn subscription(&self, id: Uuid, info: ClientInfo, now: Timestamp) -> Result<ClientSubscription, ErrorCode> {
         let mut state = self.0.lock();
         let client = state.client(id, info, now);
@@ -199,7 +200,7 @@ impl ClientTelemetry {
         state.clients.iter().map(report).collect()
     }
 
-    /// Writes the metrics of all unexpired clients. Their names follow the rules of OpenTelemetry:
+    /// Writes the metrics of all unexpired clients. Metric names follow the rules of OpenTelemetry:
     /// `org.apache.kafka.producer.x` becomes `org_apache_kafka_producer_x`.
     pub fn write(&self, page: &mut Page, now: Timestamp) {
         let mut state = self.0.lock();
@@ -289,7 +290,7 @@ impl Client {
         if push.metrics.len() > push.max_bytes { Err(ErrorCode::TelemetryTooLarge) } else { Ok(()) }
     }
 
-    /// Stores a data point; deltas are accumulated. `room` is the number of new series that all clients may still add.
+    /// Stores a data point; deltas are accumulated. `room` is how many more series fit under the broker-wide limit.
     fn record(&mut self, DataPoint { series, value, is_increment }: DataPoint, room: &mut usize) {
         if !self.series.contains_key(&series) {
             if self.series.len() >= MAX_SERIES || *room == 0 {

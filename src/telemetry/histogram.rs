@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_is_at_most_a_sixteenth_wide() {
+    fn a_bucket_overestimates_by_at_most_a_sixteenth() {
         let mut last = 0;
         for us in (0..5_000).chain((5_000..200_000_000).step_by(9_973)) {
             let at = bucket(us);
@@ -145,7 +145,7 @@ mod tests {
         assert!((50.0..54.0).contains(&median) && (99.0..106.0).contains(&p99) && p999 >= 100.0, "{summary:?}");
         histogram.forget();
         histogram.record(Duration::from_millis(1));
-        assert!(histogram.summary().quantiles_ms[0] > 40.0, "the durations before still count");
+        assert!(histogram.summary().quantiles_ms[0] > 40.0, "the previous window should still count");
         histogram.forget();
         let summary = histogram.summary();
         assert!(summary.quantiles_ms[5] < 1.1, "{summary:?}");

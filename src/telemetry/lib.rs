@@ -1,4 +1,4 @@
-//! The metrics of a node, without I/O and clocks.
+//! The metrics of a node. This crate does no I/O and reads no clock.
 //!
 //! - [`metrics`] declares every metric once, by the name of its MBean in Apache Kafka.
 //! - Per-request code records into [`RequestTimes`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost

@@ -135,7 +135,7 @@ metrics! {
     Counter FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=TotalFetchRequestsPerSec"
         "Reads by clients and followers, one for each partition of a request.";
     Counter FAILED_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedFetchRequestsPerSec"
-        "Reads by clients and followers that failed.";
+        "Failed reads by clients and followers.";
     Counter REPLICATION_BYTES_IN "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesInPerSec"
         "Bytes of records from other brokers.";
     Counter REPLICATION_BYTES_OUT "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesOutPerSec"
@@ -157,7 +157,7 @@ metrics! {
     Gauge LATE_TRANSACTIONS "kafka.server:type=ReplicaManager,name=PartitionsWithLateTransactionsCount"
         "Partitions with a transaction that is open for longer than transaction.max.timeout.ms.";
     Counter ISR_SHRINKS "kafka.server:type=ReplicaManager,name=IsrShrinksPerSec" "Replicas that fell out of sync.";
-    Counter ISR_EXPANDS "kafka.server:type=ReplicaManager,name=IsrExpandsPerSec" "Replicas that came in sync again.";
+    Counter ISR_EXPANDS "kafka.server:type=ReplicaManager,name=IsrExpandsPerSec" "Replicas that rejoined the ISR.";
 
     Gauge PARTITION_UNDER_REPLICATED "kafka.cluster:type=Partition,name=UnderReplicated"
         "1 if a replica of this partition is not in sync.";
@@ -169,7 +169,7 @@ metrics! {
         "In-sync replicas of this partition.";
     Gauge PARTITION_REPLICAS "kafka.cluster:type=Partition,name=ReplicasCount" "Replicas of this partition.";
     Gauge PARTITION_LAST_STABLE_OFFSET_LAG "kafka.cluster:type=Partition,name=LastStableOffsetLag"
-        "Offsets between the last stable offset and the high watermark, which readers of committed records wait for.";
+        "Offsets between the last stable offset and the high watermark. They are hidden from read_committed consumers.";
 
     Gauge LOG_SIZE "kafka.log:type=Log,name=Size" "Size of the log in bytes.";
     Gauge LOG_SEGMENTS "kafka.log:type=Log,name=NumLogSegments" "Segments of the log.";
@@ -195,10 +195,10 @@ metrics! {
         "Leaders that were elected although they may lack records.";
 
     Gauge RAFT_CURRENT_STATE "kafka.server:type=raft-metrics[current-state]"
-        "1 for the present role of this node in the quorum: leader, follower or observer.";
+        "1 for the current role of this node in the quorum: leader, follower or observer.";
     Gauge RAFT_CURRENT_LEADER "kafka.server:type=raft-metrics[current-leader]" "Id of the active controller, or -1.";
     Gauge RAFT_CURRENT_VOTE "kafka.server:type=raft-metrics[current-vote]"
-        "Id of the controller for which this one has voted in the epoch, or which it follows; -1 if there is none.";
+        "Id of the controller that this node voted for or follows in the current epoch; -1 if there is none.";
     Gauge RAFT_CURRENT_EPOCH "kafka.server:type=raft-metrics[current-epoch]" "Epoch of the quorum.";
     Gauge RAFT_HIGH_WATERMARK "kafka.server:type=raft-metrics[high-watermark]"
         "End offset of the committed metadata that this node has.";
@@ -265,7 +265,7 @@ metrics! {
     Gauge GROUP_MEMBERS "kafka_consumergroup_members" "Members of the group. Reported by its coordinator.";
     Gauge GROUP_OFFSET "kafka_consumergroup_current_offset" "Committed offset of the group.";
     Gauge GROUP_OFFSET_SUM "kafka_consumergroup_current_offset_sum" "Sum of the group's committed offsets of a topic.";
-    Gauge GROUP_LAG "kafka_consumergroup_lag" "Offsets between the committed one and the end of the partition.";
+    Gauge GROUP_LAG "kafka_consumergroup_lag" "Distance from the committed offset to the end of the partition.";
     Gauge GROUP_LAG_SUM "kafka_consumergroup_lag_sum" "Sum of the group's lag in a topic.";
     Gauge GROUPS_OMITTED "ottla_consumergroups_omitted"
         "Groups whose offsets and lag are not reported, because the page would be too large.";

@@ -4,14 +4,15 @@ use std::fmt::Write as _;
 
 use crate::{Kind, Metric, Naming, QUANTILES, Summary};
 
-/// A page of metrics.
+/// The text of a response to a Prometheus scrape.
 #[derive(Debug, Default)]
 pub struct Page {
     naming: Naming,
     text: String,
 }
 
-/// All values of one metric. They must be added together: the format does not allow other metrics between them.
+/// All values of one metric. They are written consecutively, because the format does not allow other metrics between
+/// them.
 #[derive(Debug)]
 pub struct Family<'a> {
     page: &'a mut Page,
@@ -109,7 +110,7 @@ impl Family<'_> {
     }
 }
 
-/// Appends the value of a label.
+/// Escapes a label value and appends it to `text`.
 fn escape(text: &mut String, value: &str) {
     for character in value.chars() {
         match character {
@@ -166,7 +167,7 @@ kafka_server_brokertopicmetrics_bytesin_total 0.5
     }
 
     #[test]
-    fn a_histogram_is_a_summary() {
+    fn a_histogram_is_written_as_a_summary() {
         let mut page = Page::default();
         let summary = Summary { count: 2, sum_ms: 3.5, quantiles_ms: [1.0, 2.0, 2.0, 2.0, 2.0, 2.5] };
         page.family(&metrics::TOTAL_TIME_MS).add_summary(&[("request", "Produce")], &summary);

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use model::{KafkaPrincipal, Timestamp, cut};
 use parking_lot::Mutex;
 
-/// The maximum number of clients tracked per topic; the longest idle one is evicted.
+/// The maximum number of clients tracked per topic. Beyond it, the least recently seen is evicted.
 const MAX_PRODUCERS: usize = 50;
 /// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
@@ -51,12 +51,12 @@ pub struct TopicProducer {
     before: Produced,
 }
 
-/// Records that were produced.
+/// An amount of produced data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Produced {
-    /// Their number.
+    /// The number of records.
     pub records: u64,
-    /// The size of their batches.
+    /// The size of the record batches, in bytes.
     pub bytes: u64,
 }
 
@@ -139,7 +139,7 @@ impl TopicProducer {
 }
 
 impl Produced {
-    /// Adds records.
+    /// Adds `more` to these totals.
     pub fn add(&mut self, more: Self) {
         self.records += more.records;
         self.bytes += more.bytes;
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn each_client_has_its_records_of_the_last_minute() {
+    fn recent_records_are_counted_per_client() {
         let producers = TopicProducers::default();
         write(&producers, "a", 5, 100);
         write(&producers, "b", 1, 110);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_with_ever_new_names_take_limited_memory() {
+    fn many_distinct_client_ids_take_bounded_memory() {
         let producers = TopicProducers::default();
         for client in 0..200 {
             write(&producers, &format!("{client}{}", "x".repeat(30_000)), 1, client);

@@ -46,8 +46,8 @@ impl RequestMetrics {
         Some(self.0.get(slot)?.get_or_init(Arc::default).clone())
     }
 
-    /// Returns the summaries of each used slot, in the field order of [`RequestTimes`]. With `forgets`, also starts a
-    /// new quantile window: see [`Histogram::forget`].
+    /// Returns the summaries of each used slot, in the field order of [`RequestTimes`]. If `forgets` is true, also
+    /// starts a new quantile window: see [`Histogram::forget`].
     pub fn collect(&self, forgets: bool) -> Vec<(usize, [Summary; 6])> {
         let used = self.0.iter().enumerate().filter_map(|(slot, times)| Some((slot, times.get()?)));
         let summary = |histogram: &Histogram| {

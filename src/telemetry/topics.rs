@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_that_leaves_remains_in_the_sums() {
+    fn a_removed_topic_still_counts_in_the_sums() {
         let metrics = BrokerTopicMetrics::default();
         let (a, b) = (metrics.of("a"), metrics.of("b"));
         a.bytes_in.add(5);

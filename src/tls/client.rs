@@ -16,7 +16,7 @@ use crate::{SharedConfig, TlsError, TlsStream, stores, stream, verifier};
 pub struct ClientTls(Arc<Reloading<ClientConfig>>);
 
 impl ClientTls {
-    /// Reads the `ssl.*` keys for a listener, and its key store and trust store.
+    /// Reads the `ssl.*` settings for a listener, and its key store and trust store.
     ///
     /// # Errors
     /// An `ssl.*` setting is missing or invalid, or the key store or trust store cannot be read.

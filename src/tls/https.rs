@@ -83,6 +83,6 @@ mod tests {
         assert_eq!(fetch(&url).unwrap(), "{}");
         assert!(fetch(&url).is_err());
         server.join().unwrap();
-        assert!(fetch(&url).is_err(), "nobody listens");
+        assert!(fetch(&url).is_err(), "a fetch should fail once the server has stopped");
     }
 }

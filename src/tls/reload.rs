@@ -37,7 +37,7 @@ pub(crate) struct Reloading<T> {
     listener: String,
     read: Read<T>,
     current: ArcSwap<Version<T>>,
-    /// When the files are checked next, by [`host::clock::uptime`].
+    /// The time of the next check for changed files, as a value of [`host::clock::uptime`].
     next_check: AtomicI64,
 }
 

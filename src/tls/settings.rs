@@ -1,4 +1,4 @@
-//! The `ssl.*` keys of a listener.
+//! The `ssl.*` settings of a listener.
 
 use std::sync::Arc;
 
@@ -64,7 +64,7 @@ impl Settings<'_> {
 }
 
 /// Returns the crypto provider with all cipher suites.
-#[allow(deprecated, reason = "`ring` has no post-quantum algorithms, which Java does not have either")]
+#[allow(deprecated, reason = "`ring` has no post-quantum algorithms, but neither does Java")]
 pub(crate) fn cryptography() -> CryptoProvider {
     ring::default_provider()
 }

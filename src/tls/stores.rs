@@ -35,7 +35,7 @@ impl KeyEntry {
         let Some(certificate) = self.chain.first().and_then(version_1) else {
             return Ok(Arc::new(CertifiedKey::from_der(self.chain, self.key, provider)?.into()));
         };
-        // rustls can present a version 1 certificate, but cannot parse it to compare the keys.
+        // rustls can present an X.509 version 1 certificate, but cannot parse it to compare the keys.
         let key = provider.key_provider.load_private_key(self.key)?;
         let expected = certificate.tbs_certificate().subject_public_key_info().to_der().ok();
         if key.public_key().map(|found| found.to_vec()) != expected {
@@ -45,8 +45,8 @@ impl KeyEntry {
     }
 }
 
-/// Adds the certificate's public key to an EC private key: Java leaves it out, and `ring` needs it. Returns `None` for
-/// other keys.
+/// Adds the certificate's public key to an EC private key: Java omits the public key, but `ring` needs it. Returns
+/// `None` for other keys.
 fn with_public_key(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     const ELLIPTIC_CURVE: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
     let info = PrivateKeyInfoRef::from_der(key).ok().filter(|info| info.algorithm.oid == ELLIPTIC_CURVE)?;
@@ -146,7 +146,7 @@ fn read(path: &str) -> Result<Vec<u8>, TlsError> {
     host::fs::read(path).map_err(|error| TlsError::File { path: path.to_owned(), error })
 }
 
-/// Returns the only private key in these texts, and all certificates.
+/// Returns the private key and all certificates in these PEM texts. There must be exactly one key.
 fn of_pem(texts: &[&str], password: Option<&str>) -> Result<KeyEntry, String> {
     let (mut keys, mut chain) = (Vec::new(), Vec::new());
     for text in texts {
@@ -185,8 +185,8 @@ fn certificates_of_pem(text: &str) -> Result<Vec<CertificateDer<'static>>, Strin
     Ok(blocks.into_iter().filter(|(label, _)| *label == "CERTIFICATE").map(|(_, content)| content.into()).collect())
 }
 
-/// Returns the first private key of a PKCS#12 or JKS file. Like Java, does not rely on the configured type to tell the
-/// two apart.
+/// Returns the first private key of a PKCS#12 or JKS file. As in Java, the format is detected from the content, not
+/// from the configured store type.
 fn of_store(file: &[u8], password: &str, key_password: &str) -> Result<KeyEntry, String> {
     if file.starts_with(&jks::MAGIC) {
         let entries = jks::parse(file, Some(password))?;

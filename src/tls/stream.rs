@@ -8,7 +8,7 @@ use host::net::{Shutdown, Stream};
 use parking_lot::Mutex;
 use rustls::Connection;
 
-/// Bytes that are read from the socket at once: two records of the largest size.
+/// The number of bytes read from the socket at once: two TLS records of the maximum size.
 const READ: usize = 32 << 10;
 /// The maximum number of bytes encrypted at once, so that one connection does not block a runtime thread for long.
 const MAX_WRITE: usize = 256 << 10;
@@ -93,7 +93,7 @@ impl TlsSession {
     }
 
     /// Sends the alert for a failed handshake. For a missing certificate, rustls uses `certificate_required`, which
-    /// exists only in TLS 1.3; TLS 1.2 clients get `bad_certificate` instead, as from Java.
+    /// exists only in TLS 1.3; TLS 1.2 clients get `bad_certificate` instead, as they would from a Java server.
     async fn send_alert(&self) -> io::Result<()> {
         let mut alert = self.take_encrypted()?;
         if alert == CERTIFICATE_REQUIRED {
@@ -126,13 +126,13 @@ impl ReadHalf {
         if self.decrypted == 0 && !self.has_ended { self.socket.readable().await } else { Ok(()) }
     }
 
-    /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Completes only
-    /// on Linux. Cancel-safe.
+    /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Never completes
+    /// on systems other than Linux. Cancel-safe.
     pub async fn closed(&self) {
         self.socket.closed().await;
     }
 
-    /// Waits for bytes and reads as many as fit into the buffer's free space; 0 is the end of the stream. Cancel-safe.
+    /// Waits for bytes and reads as many as fit into the buffer's free space. Returns 0 at end of stream. Cancel-safe.
     pub async fn read(&mut self, buffer: &mut (impl BufMut + Send)) -> io::Result<usize> {
         while self.decrypted == 0 {
             if self.has_ended || self.received.is_empty() && self.receive().await? == 0 {
@@ -163,7 +163,7 @@ impl ReadHalf {
         self.decrypted == 0 && !self.has_ended && read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
-    /// Reads from the socket, allocating a buffer only once it is readable. Returns 0 at end of stream. Cancel-safe.
+    /// Reads from the socket, allocating a buffer only once data arrives. Returns 0 at end of stream. Cancel-safe.
     async fn receive(&mut self) -> io::Result<usize> {
         loop {
             self.socket.readable().await?;

@@ -1,4 +1,4 @@
-//! Handshakes and transfers between both sides, with key stores that `keytool` of Java 17 and OpenSSL wrote.
+//! Handshakes and transfers between client and server, with key stores written by OpenSSL and Java 17's `keytool`.
 
 use std::io::IoSlice;
 use std::net::Ipv4Addr;
@@ -107,7 +107,7 @@ async fn certificates_are_required_and_verified() {
 }
 
 #[tokio::test]
-async fn the_end_of_the_stream_is_seen_while_the_connection_is_open() {
+async fn close_notify_ends_the_stream_while_the_connection_is_open() {
     let server = ServerTls::new(&config(&P12), "TLS").unwrap();
     let client = ClientTls::new(&config(&TRUST), "TLS").unwrap();
     let (server, client) = connect(&server, &client, "localhost").await;
@@ -156,7 +156,7 @@ async fn both_directions_carry_any_number_of_bytes() {
     }
 }
 
-/// Writes a self-signed certificate with this name into a PEM file.
+/// Writes a self-signed certificate with this common name, and its key, to a PEM file. Returns the certificate.
 fn write_certificate(path: &std::path::Path, name: &str) -> Vec<u8> {
     let key = rcgen::KeyPair::generate().unwrap();
     let mut params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
@@ -232,6 +232,6 @@ async fn the_common_name_is_the_host_name_of_a_certificate_without_dns_names() {
         ]);
         let (server, client) = (ServerTls::new(&both, "TLS").unwrap(), ClientTls::new(&both, "TLS").unwrap());
         assert_eq!(connect(&server, &client, host).await.1.is_ok(), is_accepted, "{common_name} for {host}");
-        assert!(connect(&server, &stranger, host).await.1.is_err(), "the certificate is not trusted");
+        assert!(connect(&server, &stranger, host).await.1.is_err(), "an untrusted certificate should be rejected");
     }
 }

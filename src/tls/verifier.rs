@@ -66,7 +66,8 @@ fn version_1_error() -> Error {
 }
 
 impl<V: ?Sized> Verifier<V> {
-    /// Returns true if a certificate without DNS names has the host name as its common name (Java's `HostnameChecker`).
+    /// Returns true if the certificate has no DNS names, its common name matches the host name, and no CA has name
+    /// constraints (compare Java's `HostnameChecker`).
     fn matches_common_name(
         &self,
         certificate: &CertificateDer<'_>,
@@ -81,7 +82,8 @@ impl<V: ?Sized> Verifier<V> {
             Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
             None => host.eq_ignore_ascii_case(&common_name),
         };
-        // rustls does not apply name constraints to common names, so a constrained CA could use one to name any host.
+        // rustls does not apply name constraints to common names, so a constrained CA could otherwise issue a
+        // certificate for any host.
         let is_unconstrained = |issuer: &CertificateDer<'_>| {
             Certificate::from_der(issuer)
                 .is_ok_and(|it| matches!(it.tbs_certificate().get_extension::<NameConstraints>(), Ok(None)))
@@ -89,7 +91,7 @@ impl<V: ?Sized> Verifier<V> {
         is_match && intermediates.iter().all(is_unconstrained) && self.trusted.iter().all(is_unconstrained)
     }
 
-    /// Returns true if the certificate is in the trust store, and has not expired.
+    /// Returns true if the certificate is in the trust store and within its validity period.
     fn is_trusted(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
         let is_valid = |certificate: &Certificate| {
             let validity = certificate.tbs_certificate().validity();

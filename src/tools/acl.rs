@@ -96,7 +96,7 @@ impl From<&Acl> for ListedAcl {
 /// Returns all ACLs, sorted.
 ///
 /// # Errors
-/// The cluster has no authorizer, or the client may not see its ACLs.
+/// The cluster has no authorizer, or the client may not describe ACLs.
 pub async fn acls(cluster: &mut Cluster) -> Result<Vec<ListedAcl>, ToolError> {
     let acls = read_all(cluster, &FilterArgs::default().filters(PatternType::Any)).await?;
     Ok(acls.iter().map(ListedAcl::from).collect())

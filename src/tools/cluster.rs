@@ -1,4 +1,4 @@
-//! The connections of a command to the brokers of a cluster.
+//! The broker connections that a command uses.
 
 mod channel;
 mod leader_cache;
@@ -78,7 +78,7 @@ impl Cluster {
     /// and retries once, as Kafka's admin client does.
     ///
     /// # Errors
-    /// No broker can be reached or responds in time, or they support no common version.
+    /// No broker can be reached or responds in time, or the client and the broker share no version of the API.
     pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
         match call(&mut self.bootstrap, request).await {
             Err(error @ ToolError::Connection(_)) => {
@@ -150,8 +150,8 @@ impl Cluster {
         Ok(metadata.brokers.iter().map(|broker| broker.node_id.0).collect())
     }
 
-    /// Sends a request to a broker, and retries while the broker is still loading. `code` extracts the error code from
-    /// a response.
+    /// Sends a request to a broker, and retries on retriable errors, for example while a coordinator is loading. `code`
+    /// extracts the error code from a response.
     ///
     /// # Errors
     /// As for [`Cluster::call_broker`].
@@ -255,7 +255,7 @@ async fn connect(host: &str, port: u16, channel: &ChannelBuilder) -> Result<Conn
 /// Sends a request and returns its response.
 ///
 /// # Errors
-/// The broker does not respond in time, or supports no common version.
+/// The broker does not respond in time, or shares no version of the API with the client.
 pub async fn call<R: ClientRequest>(connection: &mut Connection, request: &R) -> Result<R::Response, ToolError> {
     connection.call(request, deadline()).await.map_err(|error| match error.kind() {
         ErrorKind::Unsupported => ToolError::kafka(ErrorCode::UnsupportedVersion, error.to_string()),

@@ -1,4 +1,4 @@
-//! Commands that another program, such as the console, runs for its users.
+//! Lets other front ends, such as the web console, run `ottla` commands on behalf of their users.
 
 use clap::Parser as _;
 
@@ -8,7 +8,7 @@ use crate::options::ClusterCommand;
 use crate::report::Report;
 use crate::{acl, broker, configs, group, partition, topic, txn};
 
-/// A command with its arguments, without `ottla` and the options that all commands have.
+/// A command with its arguments, excluding the program name and the options common to all commands.
 #[derive(Debug, clap::Parser)]
 #[command(no_binary_name = true)]
 enum Command {

@@ -1,7 +1,7 @@
-//! `ottla completion`, and the names of topics and groups that shells complete.
+//! `ottla completion`, and shell completion of topic and group names.
 //!
-//! The shell calls `ottla` with [`VARIABLE`] set and the words of the command line. [`complete`] then prints the
-//! candidates.
+//! The shell calls `ottla` with [`VARIABLE`] set, and passes the words of the command line. [`complete`] then prints
+//! the candidates.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::group;
 use crate::leaders;
 use crate::options::Options;
 
-/// The environment variable that asks for candidates.
+/// The environment variable that the shell sets to request completion candidates.
 const VARIABLE: &str = "OTTLA_COMPLETE";
 /// The timeout for the cluster's response. Short, because the shell blocks meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,7 +35,7 @@ impl CompletionArgs {
         let shells = Shells::builtins();
         let mut out = std::io::stdout().lock();
         let written = shells.completer(&self.shell).map(|shell| {
-            // The name of the command, of the function, and of the program that it calls.
+            // The three names are for the shell function, the command to complete, and the program to call.
             shell.write_registration(VARIABLE, "ottla", "ottla", "ottla", &mut out)
         });
         ExitCode::from(u8::from(!matches!(written, Some(Ok(())))))
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_found_in_the_words_of_a_shell() {
+    fn addresses_are_found_even_if_the_shell_splits_them_at_colons() {
         let option = |line: &str| {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             option(&words, &["-b"])

@@ -1,4 +1,4 @@
-//! `ottla config` (`ConfigCommand`), without quotas and users, which have their own tools.
+//! `ottla config` (`ConfigCommand`). Quotas and users have their own tools.
 
 pub mod diff;
 mod resource;
@@ -60,7 +60,7 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Shows what differs from the defaults, or between two resources of the same type.
+    /// Compares the configuration of a resource with the defaults, or compares two resources of the same type.
     Diff {
         #[command(flatten)]
         resources: ResourceArgs,
@@ -176,7 +176,8 @@ async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all
     Ok(report(resources, described, is_shown))
 }
 
-/// Lists dynamic configurations only, not values from `server.properties`. Apache Kafka 4.0 does not list groups.
+/// Lists dynamic configurations only, not values from `server.properties`. Group configurations are omitted with Apache
+/// Kafka 4.0, which cannot list them.
 async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     let metadata = cluster.call(&MetadataRequest::default().with_topics(None)).await?;
     let topics = metadata.topics.iter().filter_map(|topic| topic.name.as_ref());

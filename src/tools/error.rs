@@ -60,7 +60,7 @@ impl ToolError {
         }
     }
 
-    /// Returns the error of a file that cannot be read, or is invalid.
+    /// Creates the error for an unreadable or invalid file.
     pub fn file(path: &Path, error: impl ToString) -> Self {
         let (path, error) = (path.display().to_string(), error.to_string());
         Self::Usage(if error.starts_with(&path) { error } else { format!("{path}: {error}") })
@@ -146,7 +146,7 @@ fn text(code: i16, message: Option<&str>) -> String {
     }
 }
 
-/// Returns Kafka's name of an error.
+/// Returns Kafka's name for an error code.
 fn name(code: i16) -> String {
     ErrorCode::from_code(code).map_or_else(|| format!("error {code}"), |code| code.name().to_owned())
 }

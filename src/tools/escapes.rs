@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn escapes_are_those_of_most_languages() {
+    fn common_escapes_are_replaced_and_invalid_ones_rejected() {
         assert_eq!(unescape(r"a\tb\\\x1f\n"), Ok(Bytes::from_static(b"a\tb\\\x1f\n")));
         assert!(unescape(r"\q").is_err());
         assert!(unescape(r"\x1").is_err());

@@ -187,7 +187,7 @@ async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicParti
 }
 
 /// Returns for each partition the offset of the first record with at least the given timestamp, in milliseconds since the
-/// Unix epoch; -1 if there is none. Also takes [`EARLIEST`] and [`LATEST`].
+/// Unix epoch; -1 if there is none. The timestamp may also be [`EARLIEST`] or [`LATEST`].
 ///
 /// # Errors
 /// A broker cannot be reached.

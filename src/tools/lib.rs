@@ -1,4 +1,4 @@
-//! The command-line tools of `ottla`. They do what Kafka's scripts do, with any Kafka cluster.
+//! The command-line tools of `ottla`. They replace Kafka's scripts, and work with any Kafka cluster.
 //!
 //! Each subject, such as topics, has one module: its arguments, and one function per command. The function calls brokers
 //! through a [`cluster::Cluster`], and returns a [`report::Report`]. [`Tool::run`] prints the report: text for people, or
@@ -68,7 +68,7 @@ pub enum Tool {
     Config(WithOptions<configs::Command>),
     /// Lists partitions, reassigns their replicas, and elects leaders.
     Partition(WithOptions<partition::Command>),
-    /// Lists brokers, and moves their replicas away.
+    /// Lists brokers, and drains them of replicas.
     Broker(WithOptions<broker::Command>),
     /// Lists, adds and removes SCRAM users.
     User(WithOptions<user::Command>),

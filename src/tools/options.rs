@@ -23,7 +23,7 @@ pub struct Options {
     /// A Kafka client properties file, with `security.protocol`, `sasl.*` and `ssl.*`.
     #[arg(long, global = true, value_name = "FILE")]
     pub command_config: Option<PathBuf>,
-    /// Prints one JSON object, also for errors.
+    /// Prints the result, or the error, as one JSON object.
     #[arg(long, global = true)]
     pub json: bool,
 }
@@ -35,7 +35,7 @@ pub trait Run {
     async fn run(self, options: &Options) -> Result<Report, ToolError>;
 }
 
-/// A command that needs only a connection to a cluster. Callers such as the console can supply their own.
+/// A command that needs only a connection to a cluster. Callers such as the console can supply the connection.
 #[allow(async_fn_in_trait, reason = "only this crate calls it")]
 pub trait ClusterCommand {
     /// Runs the command and returns its output.
@@ -115,7 +115,7 @@ pub trait RunLocally {
 /// The arguments of a command that needs no cluster.
 #[derive(Debug, clap::Args)]
 pub struct Local<C: clap::Args> {
-    /// Prints JSON, also for errors.
+    /// Prints the result, or the error, as JSON.
     #[arg(long, global = true)]
     json: bool,
     #[command(flatten)]

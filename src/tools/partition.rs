@@ -31,7 +31,7 @@ pub enum Command {
     List(ListArgs),
     /// Moves replicas to other brokers or log directories, or changes the replication factor.
     Move(reassign::MoveArgs),
-    /// Elects leaders: the preferred ones, or with --unclean any replica.
+    /// Elects preferred leaders. With --unclean, any replica may be elected.
     Elect(elect::ElectArgs),
 }
 

@@ -40,13 +40,13 @@ pub struct ProduceArgs {
     /// Text between key and value, such as `\t`. Without it, records have no key.
     #[arg(long, short, value_name = "TEXT", value_parser = unescape)]
     key_separator: Option<Bytes>,
-    /// Text after the headers `NAME:VALUE,...` at the start of each line. Without it, lines have no headers.
+    /// Text that ends the headers (`NAME:VALUE,...`) at the start of each line. Without it, lines have no headers.
     #[arg(long, value_name = "TEXT", value_parser = unescape)]
     headers_separator: Option<Bytes>,
     /// A header for all records; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = options::key_value)]
     header: Vec<(String, String)>,
-    /// Keys and values with this text are null. A record with a key and without a value is a tombstone.
+    /// Keys and values with this text are null. A record with a key and a null value is a tombstone.
     #[arg(long, value_name = "TEXT")]
     null_marker: Option<String>,
     /// The compression codec: none, gzip, snappy, lz4 or zstd.

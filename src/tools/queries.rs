@@ -1,5 +1,5 @@
-//! Queries of the command-line tools, for programs that show the results in another way, such as the console. Connect with
-//! [`Cluster::open`] or [`Cluster::connect`].
+//! Queries of the command-line tools, for the console and other programs that display the results themselves. Connect
+//! with [`Cluster::open`] or [`Cluster::connect`].
 
 pub use crate::acl::{ListedAcl, acls};
 pub use crate::broker::{ListedBroker, brokers};

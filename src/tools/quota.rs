@@ -88,7 +88,8 @@ impl ClusterCommand for Command {
             Self::List { entity } => list(cluster, &entity).await,
             Self::Set { entity, quotas, dry_run } => {
                 let quota = |(key, value): (String, String)| {
-                    let number = value.parse().map_err(|_| ToolError::Usage(format!("{key}={value} is no number")))?;
+                    let number =
+                        value.parse().map_err(|_| ToolError::Usage(format!("{key}={value} is not a number")))?;
                     Ok(OpData::default().with_key(string(&key)).with_value(number))
                 };
                 let quotas = quotas.into_iter().map(quota).collect::<Result<_, ToolError>>()?;

@@ -1,4 +1,4 @@
-//! The output of a command: text for people, and the same as JSON.
+//! The output of a command: human-readable text, and the same information in JSON.
 
 use std::io::Write as _;
 

@@ -1,4 +1,4 @@
-//! The JSON Schemas of what commands print with `--json`, in `docs/json-schemas.json`. `src/cli/tests/tools/json.rs`
+//! Generates `docs/json-schemas.json`, the JSON Schemas of the commands' `--json` output. `src/cli/tests/tools/json.rs`
 //! validates the actual output against them.
 //!
 //! After an intended change: `UPDATE_EXPECT=1 cargo test -p tools schemas`.
@@ -15,7 +15,7 @@ use crate::changes::Changes;
 use crate::{acl, broker, check_config, cluster_tool, configs, consume, error, group, log, partition, produce, quota};
 use crate::{token, topic, txn, user};
 
-/// The documentation of `--json`. Definitions are referred to as `#/$defs/NAME`.
+/// The contents of `docs/json-schemas.json`. Definitions are referred to as `#/$defs/NAME`.
 #[derive(Serialize)]
 struct Document {
     #[serde(rename = "$schema")]

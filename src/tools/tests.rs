@@ -20,11 +20,11 @@ use crate::cluster::Cluster;
 use crate::protocol::{string, topic_name};
 use crate::queries;
 
-/// Returns the response for an API and its version, from [`encode`].
+/// Returns the response for an API key and version, encoded with [`encode`].
 pub type Respond = fn(ApiKey, i16) -> Vec<u8>;
 
-/// Starts broker 1 with a topic `orders`, whose partitions have these leaders, and connects to it. `respond` handles
-/// all requests except ApiVersions and Metadata.
+/// Starts mock broker 1 and connects to it. Its topic `orders` has one partition for each entry of `leaders`. `respond`
+/// handles all requests except ApiVersions and Metadata.
 pub async fn mock(leaders: &'static [i32], respond: Respond) -> Cluster {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();

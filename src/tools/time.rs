@@ -1,4 +1,4 @@
-//! Times and durations in arguments, and times in the output.
+//! Parses times and durations in arguments, and formats times for output.
 
 use chrono::{DateTime, SecondsFormat};
 
@@ -14,7 +14,8 @@ pub fn parse_datetime(text: &str) -> Result<i64, String> {
     time.map(|time| time.timestamp_millis()).map_err(|_| format!("{text} is not a time such as 2026-01-31T12:00:00"))
 }
 
-/// Parses a duration: `P1DT2H` as in Kafka's tools, or shorter `1d2h`. The units are d, h, m and s. Returns milliseconds.
+/// Parses a duration: `P1DT2H` as in Kafka's tools, or the short form `1d2h`. The units are d, h, m and s. Returns
+/// milliseconds.
 ///
 /// # Errors
 /// The format is invalid.

@@ -151,7 +151,7 @@ async fn delete(
     alter(cluster, requests.into_values().collect(), "deleted").await
 }
 
-/// Sends the requests, and reports one result per user: the first error, if there is any.
+/// Sends the requests, and reports one result per user: the first error, if any.
 async fn alter(
     cluster: &mut Cluster,
     requests: Vec<AlterUserScramCredentialsRequest>,

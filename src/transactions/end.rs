@@ -70,6 +70,8 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
 /// request may already be ending the next, empty transaction, with a producer id that becomes valid only once the
 /// markers are written.
 ///
+/// If no transaction is open, the result depends on the state and on the request:
+///
 /// | state | abort, previous epoch | abort | commit, previous epoch | commit |
 /// |---|---|---|---|---|
 /// | Empty | fenced | ends | fenced | invalid |

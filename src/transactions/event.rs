@@ -43,7 +43,7 @@ pub struct Token(pub u64);
 pub enum Request {
     /// InitProducerId with a transactional id.
     InitProducerId(InitProducerId),
-    /// AddPartitionsToTxn from a client, and AddOffsetsToTxn with a partition of the offsets topic.
+    /// AddPartitionsToTxn, or AddOffsetsToTxn, which adds a partition of the offsets topic.
     AddPartitions(Partitions),
     /// AddPartitionsToTxn from a broker that verifies a produce request (KIP-890).
     VerifyPartitions(Partitions),
@@ -56,7 +56,7 @@ pub enum Request {
 }
 
 impl Request {
-    /// Returns the transactional id that the request may change.
+    /// Returns the transactional id whose state the request changes or verifies.
     pub(crate) fn id(&self) -> Option<&TransactionalId> {
         match self {
             Self::InitProducerId(request) => Some(&request.id),
@@ -121,7 +121,7 @@ pub enum Response {
     List(State),
 }
 
-/// Work for the caller, once the records of the decision are committed.
+/// Work that the caller carries out once the records produced by the same event are committed.
 #[derive(Clone, Debug)]
 pub enum Effect {
     /// Send a response.
@@ -131,7 +131,7 @@ pub enum Effect {
         /// The response.
         body: Response,
     },
-    /// Write the markers of a transaction to the leaders of its partitions (WriteTxnMarkers), one attempt for each.
+    /// Write the markers of a transaction to the leaders of its partitions (WriteTxnMarkers), without retrying.
     WriteMarkers(MarkerRequest),
     /// Allocate producer ids.
     AllocateProducerIds,
@@ -142,7 +142,7 @@ pub enum Effect {
 pub struct MarkerRequest {
     /// The transactional id.
     pub id: TransactionalId,
-    /// The producer in the markers.
+    /// The producer id and epoch that the markers carry.
     pub producer: ProducerIdAndEpoch,
     /// True to commit, false to abort.
     pub commit: bool,
@@ -157,8 +157,8 @@ pub struct MarkerRequest {
 pub struct MarkerResults {
     /// The transactional id.
     pub id: TransactionalId,
-    /// The producer in the markers.
+    /// The producer id and epoch that the markers carry.
     pub producer: ProducerIdAndEpoch,
-    /// The result of each partition; [`ErrorCode::None`] also for a partition that was deleted.
+    /// The result for each partition. A deleted partition counts as a success ([`ErrorCode::None`]).
     pub results: BTreeMap<TopicPartition, ErrorCode>,
 }

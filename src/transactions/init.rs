@@ -71,7 +71,7 @@ impl Transactions {
     }
 
     /// Aborts an open transaction with the next epoch, so that its producer is fenced. Returns false if that needs a new
-    /// producer id, and there is none.
+    /// producer id but none is available.
     pub(crate) fn fence(&mut self, id: &TransactionalId, transaction: &Arc<Transaction>, out: &mut Decision) -> bool {
         let version = self.settings.version;
         let next = if crate::end::needs_new_id(transaction, version) {

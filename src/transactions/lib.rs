@@ -16,7 +16,7 @@
 //! [`TransactionState`] shows the states of a transaction and their transitions. The commit point of a transaction is
 //! the commit of its `PrepareCommit` record: from then on every partition gets its marker, despite any failure.
 //!
-//! Architecture invariant: an event changes each transactional id at most once, because its records change the
+//! Architecture invariant: an event changes each transactional id at most once, because the event's records change the
 //! [`State`] only after the event.
 
 mod end;
@@ -51,7 +51,7 @@ pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 /// A `transactional.id`.
 pub type TransactionalId = Arc<str>;
 
-/// The backoff before retrying a decision after the log rejected its records, in milliseconds.
+/// The retry backoff after the log has rejected an append or producer ids have run out, in milliseconds.
 const RETRY_MS: i64 = 500;
 
 /// Configuration of a coordinator. The defaults are Kafka's.
@@ -133,7 +133,7 @@ impl Transactions {
 pub(crate) struct Decision {
     pub(crate) records: Vec<Record>,
     pub(crate) effects: Vec<Effect>,
-    /// The time for deadlines in memory.
+    /// The current time, for in-memory deadlines.
     pub(crate) now: Timestamp,
     /// The wall clock, for timestamps in records.
     pub(crate) wall: Timestamp,
@@ -297,7 +297,7 @@ impl Transactions {
         }
     }
 
-    /// Starts the timeouts of open transactions, and writes the markers that may be missing.
+    /// Starts the timeouts of ongoing transactions, and writes the markers that may be missing.
     fn on_loaded(&mut self, state: &State, out: &mut Decision) {
         for (id, transaction) in state.iter() {
             self.resume(id, transaction, out);
@@ -313,7 +313,7 @@ impl Transactions {
         }
     }
 
-    /// Handles the timer of a transaction: it timed out, or its marker writes are due for a retry.
+    /// Handles an expired timer: the transaction has timed out, or its marker writes are due for a retry.
     fn on_timer(&mut self, state: &State, id: &TransactionalId, out: &mut Decision) {
         let Some(transaction) = state.get(id) else { return };
         if transaction.state != TransactionState::Ongoing {

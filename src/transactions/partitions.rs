@@ -1,4 +1,4 @@
-//! AddPartitionsToTxn: adds partitions to a transaction, and verifies that they were added (KIP-890).
+//! AddPartitionsToTxn: adds partitions to a transaction, or verifies that they are part of it (KIP-890).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -46,8 +46,8 @@ impl Timers {
 }
 
 impl Transactions {
-    /// Sets the timer for the timeout of an open transaction. Transactions with two-phase commit never time out
-    /// (KIP-939).
+    /// Schedules the timeout of an open transaction. Transactions with two-phase commit have a timeout of `i32::MAX`
+    /// and never expire (KIP-939).
     pub(crate) fn set_timeout(&mut self, id: &TransactionalId, transaction: &Arc<Transaction>, out: &Decision) {
         if transaction.timeout_ms == i32::MAX {
             return self.timers.cancel(id);

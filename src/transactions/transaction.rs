@@ -47,7 +47,7 @@ impl TransactionState {
         Self::ALL.into_iter().find(|state| *state as i8 == id)
     }
 
-    /// Returns Kafka's name of the state, for DescribeTransactions and ListTransactions.
+    /// Returns Kafka's name for the state, for DescribeTransactions and ListTransactions.
     pub fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -69,7 +69,7 @@ impl TransactionState {
         self == Self::Ongoing || self.is_prepared()
     }
 
-    /// Returns true if the transaction is committed, false if it is aborted; `None` before its end.
+    /// Returns true if the transaction is committed, false if it is aborted; `None` if it is neither yet.
     pub(crate) fn outcome(self) -> Option<bool> {
         match self {
             Self::Empty | Self::Ongoing => None,
@@ -85,9 +85,10 @@ pub enum TransactionVersion {
     /// The original protocol.
     #[default]
     V0 = 0,
-    /// Records have tagged fields.
+    /// The records in `__transaction_state` have tagged fields.
     V1 = 1,
-    /// Every transaction bumps the producer epoch, so that a late request cannot leak into the next one (KIP-890).
+    /// The producer epoch is bumped after every transaction, so that a late request cannot become part of the next
+    /// transaction (KIP-890).
     V2 = 2,
 }
 
@@ -107,8 +108,8 @@ impl TransactionVersion {
 pub struct Transaction {
     /// The producer id and epoch. In the prepared states, these are the values that the markers carry.
     pub producer: ProducerIdAndEpoch,
-    /// The epoch before the last increment, or -1. A client that lost the response may still send it. It is not stored
-    /// in the log.
+    /// The epoch before the last bump, or -1. A client that missed the response with the new epoch may retry with this
+    /// one. Not stored in the log.
     pub last_epoch: ProducerEpoch,
     /// The producer id before the last transition. Differs from the current id only after epoch exhaustion.
     pub previous_producer_id: ProducerId,

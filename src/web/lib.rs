@@ -47,7 +47,7 @@ const MAX_FORM_BYTES: usize = 64 << 10;
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// Backoff after a failed accept, as when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Pages of at least this size are compressed, if the client accepts it.
+/// Pages of at least this size are compressed, if the client accepts gzip.
 const COMPRESSED_BYTES: usize = 16 << 10;
 /// Security headers for HTML pages: no external resources, no scripts, no framing, and no caching.
 const HTML_HEADERS: [(HeaderName, &str); 3] = [
@@ -93,7 +93,7 @@ impl fmt::Debug for Credentials {
 /// The result of [`Pages::page`].
 pub type PageFuture<'a> = Pin<Box<dyn Future<Output = Option<Page>> + Send + 'a>>;
 
-/// The content of a node's pages.
+/// Provides the pages that a node serves.
 pub trait Pages: Send + Sync + 'static {
     /// Returns the requested page; `None` if there is none.
     fn page(&self, request: Request) -> PageFuture<'_>;
@@ -109,14 +109,14 @@ pub trait Pages: Send + Sync + 'static {
 pub struct Page {
     /// The status. [`StatusCode::UNAUTHORIZED`] asks the client for a user and a password.
     pub status: StatusCode,
-    /// The type of the content.
+    /// The value of the `Content-Type` header.
     pub content_type: &'static str,
     /// The content.
     pub body: Bytes,
 }
 
 impl Page {
-    /// Returns a line of plain text.
+    /// Returns a page that consists of one line of plain text.
     pub fn text(status: StatusCode, text: &str) -> Self {
         Self { status, content_type: "text/plain; charset=utf-8", body: format!("{text}\n").into() }
     }
@@ -196,7 +196,7 @@ pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "an HTTP connection cannot be accepted");
+                tracing::warn!(%error, "cannot accept an HTTP connection");
                 host::task::sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -1,4 +1,4 @@
-//! Requests over a socket.
+//! Tests the HTTP server by sending it requests over a socket.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ async fn exchange(listener: &Listener, text: &str) -> (String, Vec<u8>) {
 }
 
 #[tokio::test]
-async fn pages_have_their_status_and_long_ones_are_compressed() {
+async fn responses_have_the_right_status_and_large_pages_are_compressed() {
     let listener = Arc::new(Listener::bind(([127, 0, 0, 1], 0).into(), SocketOptions::default()).unwrap());
     let mut tasks = host::task::JoinSet::new();
     tasks.spawn(serve(listener.clone(), Arc::new(TestPages)));
@@ -77,7 +77,7 @@ async fn a_request_has_decoded_parameters_and_credentials() {
 }
 
 #[tokio::test]
-async fn forms_of_other_websites_are_refused() {
+async fn cross_origin_and_oversized_forms_are_rejected() {
     let listener = Arc::new(Listener::bind(([127, 0, 0, 1], 0).into(), SocketOptions::default()).unwrap());
     let mut tasks = host::task::JoinSet::new();
     tasks.spawn(serve(listener.clone(), Arc::new(TestPages)));

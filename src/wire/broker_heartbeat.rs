@@ -58,6 +58,6 @@ mod tests {
         let head = [&[0; 4][..], &[0xff; 8], &[0; 8], &[0, 0, 1, 1, 17, 2]].concat();
         assert_eq!(bytes[..], [&head, dir.as_bytes().as_slice()].concat());
         assert_eq!(BrokerHeartbeatRequest::decode(&mut bytes.freeze(), 2).unwrap(), request);
-        assert!(request.encode(&mut BytesMut::new(), 1).is_err(), "version 1 does not have them");
+        assert!(request.encode(&mut BytesMut::new(), 1).is_err(), "v1 should reject cordoned directories");
     }
 }

@@ -1,6 +1,6 @@
 //! Encodes the requests that this node sends as a client, and decodes their responses.
 //!
-//! [`encode_request`] returns a frame to be sent, [`decode_response`] reads the response to it. The version is
+//! [`encode_request`] returns a frame to send, and [`decode_response`] decodes the response. The version is
 //! [`ClientRequest::version`], or the one that [`PeerVersions::choose`] returns for a peer that may be older. Requests
 //! that are forwarded to the active controller (KIP-590) keep the client's version: [`encode_forwarded_request`],
 //! [`decode_forwarded_response`].
@@ -140,7 +140,7 @@ pub enum InvalidResponse {
     /// The correlation id does not match the request.
     #[error("the response has correlation id {found}, expected {expected}")]
     Correlation {
-        /// The id of the request.
+        /// The id in the request.
         expected: i32,
         /// The id in the response.
         found: i32,
@@ -148,7 +148,7 @@ pub enum InvalidResponse {
     /// A length field is inconsistent with the size of the frame.
     #[error("the response is malformed: {0}")]
     Malformed(#[from] Malformed),
-    /// Its content does not match the schema.
+    /// The content does not match the schema.
     #[error("the response cannot be decoded: {0}")]
     Content(String),
 }
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn responses_that_are_malformed_or_to_other_requests_are_rejected() {
+    fn malformed_responses_and_wrong_correlation_ids_are_rejected() {
         let frame = encoded(7, &FetchResponse::default());
         assert!(matches!(
             decode_response::<FetchRequest>(frame.clone(), FetchRequest::VERSION, 8),
@@ -301,7 +301,7 @@ mod tests {
                 "{cut} bytes"
             );
         }
-        // A count of 2^31 topics in a few bytes.
+        // A frame of a few bytes that claims to hold about 2^31 topics.
         let mut huge = BytesMut::from(&encoded(7, &FetchResponse::default())[..5 + 4 + 2 + 4]);
         huge.extend_from_slice(&[0xff, 0xff, 0xff, 0xff, 0x07]);
         assert!(matches!(

@@ -1,6 +1,6 @@
 //! The context of a request (Kafka's `RequestContext`): the session of its client, and what the client's version
-//! supports. Handlers never see the version itself. In the method docs, a number in parentheses is an API version,
-//! usually the first with that behavior.
+//! supports. Handlers never see the version itself. In the method docs, an API version in parentheses is usually the
+//! first version with that behavior.
 
 use std::sync::Arc;
 
@@ -32,14 +32,14 @@ impl Context {
         Self { header, session }
     }
 
-    /// Returns the context of a request that this node handles for itself.
+    /// Returns the context of a request that this node sends to itself. The request has version `api.max`.
     pub fn own(api: crate::Api, session: Arc<Session>) -> Self {
         let header =
             Header { api, version: api.max, correlation_id: 0, client_id: None, is_unknown_api_versions: false };
         Self { header, session }
     }
 
-    /// Returns the API key, for the dispatch.
+    /// Returns the API key, which selects the handler.
     pub fn key(&self) -> ApiKey {
         self.header.api.key
     }
@@ -75,57 +75,58 @@ impl Context {
         self.header.is_unknown_api_versions
     }
 
-    /// SaslHandshake: returns whether SASL tokens are sent in SaslAuthenticate requests (1, KIP-152) rather than as raw
-    /// frames.
+    /// SaslHandshake: returns whether SASL tokens are sent in SaslAuthenticate requests (v1, KIP-152) rather than as
+    /// raw frames.
     pub fn authenticates_in_requests(&self) -> bool {
         self.version() >= 1
     }
 
-    /// ApiVersions: returns whether the client sends the name and version of its software (3, KIP-511).
+    /// ApiVersions: returns whether the client sends the name and version of its software (v3, KIP-511).
     pub fn names_software(&self) -> bool {
         self.version() >= 3
     }
 
-    /// ApiVersions: returns whether features whose range starts at 0 may be sent (4; older Java clients fail on them).
+    /// ApiVersions: returns whether features whose minimum version is 0 may be sent (v4; older Java clients fail on
+    /// them).
     pub fn knows_features_from_zero(&self) -> bool {
         self.version() >= 4
     }
 
-    /// Metadata: returns whether an empty list requests all topics (0); later versions use null.
+    /// Metadata: returns whether an empty list requests all topics (v0 only); later versions use null.
     pub fn empty_list_is_all_topics(&self) -> bool {
         self.key() == ApiKey::Metadata && self.version() == 0
     }
 
-    /// Metadata: returns whether a field may be null: the list of topics (1), the name of a topic (10). Null is invalid
-    /// in earlier versions.
+    /// Metadata: returns whether a field may be null: the list of topics (v1), the name of a topic (v10). Null is
+    /// invalid in earlier versions.
     pub fn may_be_null(&self, what: MetadataNull) -> bool {
         self.version() >= what as i16
     }
 
-    /// Metadata: returns whether the client knows LISTENER_NOT_FOUND (6); older clients get LEADER_NOT_AVAILABLE
+    /// Metadata: returns whether the client knows LISTENER_NOT_FOUND (v6); older clients get LEADER_NOT_AVAILABLE
     /// (KAFKA-6911).
     pub fn knows_listener_not_found(&self) -> bool {
         self.version() >= 6
     }
 
-    /// DescribeQuorum: returns whether the response has directory ids, the voters' endpoints and error messages (2,
+    /// DescribeQuorum: returns whether the response has directory ids, the voters' endpoints and error messages (v2,
     /// KIP-853).
     pub fn has_quorum_nodes(&self) -> bool {
         self.key() == ApiKey::DescribeQuorum && self.version() >= 2
     }
 
-    /// ElectLeaders: returns whether the response has a top-level error (1, KIP-460).
+    /// ElectLeaders: returns whether the response has a top-level error (v1, KIP-460).
     pub fn has_election_error(&self) -> bool {
         self.version() >= 1
     }
 
-    /// UpdateFeatures: returns whether the response has a result per feature (0 and 1), not just a top-level error.
+    /// UpdateFeatures: returns whether the response has a result per feature (v0 and v1), not just a top-level error.
     pub fn has_feature_results(&self) -> bool {
         self.key() == ApiKey::UpdateFeatures && self.version() <= 1
     }
 
-    /// Returns whether topics are identified by id instead of name (Fetch and Produce since 13, KIP-516; OffsetCommit
-    /// and OffsetFetch since 10, KIP-848).
+    /// Returns whether topics are identified by id instead of name (Fetch and Produce since v13, KIP-516; OffsetCommit
+    /// and OffsetFetch since v10, KIP-848).
     pub fn topics_by_id(&self) -> bool {
         match self.key() {
             ApiKey::Fetch | ApiKey::Produce => self.version() >= 13,
@@ -134,18 +135,19 @@ impl Context {
         }
     }
 
-    /// Returns whether the client supports fetching from followers (Fetch 11, KIP-392).
+    /// Returns whether the client supports fetching from followers (Fetch v11, KIP-392).
     pub fn reads_from_followers(&self) -> bool {
         self.key() == ApiKey::Fetch && self.version() >= 11
     }
 
-    /// ListOffsets: returns whether the client knows OFFSET_NOT_AVAILABLE (5, KIP-207); older clients get
+    /// ListOffsets: returns whether the client knows OFFSET_NOT_AVAILABLE (v5, KIP-207); older clients get
     /// LEADER_NOT_AVAILABLE.
     pub fn knows_offset_not_available(&self) -> bool {
         self.version() >= 5
     }
 
-    /// Returns whether the response includes the current leader with leadership errors (Fetch 16, Produce 10, KIP-951).
+    /// Returns whether the response names the current leader when it reports a leadership error (Fetch v16, Produce
+    /// v10, KIP-951).
     pub fn has_current_leader(&self) -> bool {
         match self.key() {
             ApiKey::Fetch => self.version() >= 16,
@@ -173,14 +175,14 @@ impl Context {
         }
     }
 
-    /// Produce: returns whether the response has errors per record (8, KIP-467); older clients get only the partition's
-    /// error code.
+    /// Produce: returns whether the response has errors per record (v8, KIP-467); older clients get only the
+    /// partition's error code.
     pub fn knows_record_errors(&self) -> bool {
         self.version() >= 8
     }
 
-    /// Returns whether partition leaders add their partitions to the client's transaction (Produce 12, TxnOffsetCommit 5;
-    /// transaction version 2 of KIP-890). Older clients do so themselves.
+    /// Returns whether partition leaders add their partitions to the client's transaction (Produce v12, TxnOffsetCommit
+    /// v5; transaction version 2 of KIP-890). Older clients do so themselves.
     pub fn lets_leaders_add_partitions(&self) -> bool {
         match self.key() {
             ApiKey::Produce => self.version() >= 12,
@@ -189,7 +191,7 @@ impl Context {
         }
     }
 
-    /// Returns whether the client knows TRANSACTION_ABORTABLE (Produce 11, TxnOffsetCommit 4); older clients get
+    /// Returns whether the client knows TRANSACTION_ABORTABLE (Produce v11, TxnOffsetCommit v4); older clients get
     /// INVALID_TXN_STATE.
     pub fn knows_transaction_abortable(&self) -> bool {
         match self.key() {
@@ -199,25 +201,25 @@ impl Context {
         }
     }
 
-    /// TxnOffsetCommit: returns whether the client handles COORDINATOR_LOAD_IN_PROGRESS (2, KAFKA-7296).
+    /// TxnOffsetCommit: returns whether the client handles COORDINATOR_LOAD_IN_PROGRESS (v2, KAFKA-7296).
     pub fn handles_loading_coordinator(&self) -> bool {
         self.version() >= 2
     }
 
     /// CreateDelegationToken, DescribeDelegationToken: returns whether the response includes the principal that
-    /// requested the token (3, KIP-373).
+    /// requested the token (v3, KIP-373).
     pub fn names_token_requester(&self) -> bool {
         self.version() >= 3
     }
 
-    /// ListConfigResources: returns whether only client metrics resources are listed (0, formerly
+    /// ListConfigResources: returns whether only client metrics resources are listed (v0 only, formerly
     /// ListClientMetricsResources; KIP-1142).
     pub fn lists_client_metrics_only(&self) -> bool {
         self.key() == ApiKey::ListConfigResources && self.version() == 0
     }
 
-    /// Returns whether the client knows THROTTLING_QUOTA_EXCEEDED (CreateTopics 6, DeleteTopics 5, CreatePartitions 3,
-    /// KIP-599). Older clients are throttled instead of rejected.
+    /// Returns whether the client knows THROTTLING_QUOTA_EXCEEDED (CreateTopics v6, DeleteTopics v5, CreatePartitions
+    /// v3, KIP-599). Older clients are throttled instead of rejected.
     pub fn knows_throttling_quota_exceeded(&self) -> bool {
         match self.key() {
             ApiKey::CreateTopics => self.version() >= 6,
@@ -226,12 +228,12 @@ impl Context {
         }
     }
 
-    /// DeleteTopics: returns whether each topic may be identified by name or by id (6).
+    /// DeleteTopics: returns whether each topic may be identified by name or by id (v6).
     pub fn topics_by_name_or_id(&self) -> bool {
         self.version() >= 6
     }
 
-    /// DeleteTopics: returns whether the client knows TOPIC_DELETION_DISABLED (3); older clients get INVALID_REQUEST.
+    /// DeleteTopics: returns whether the client knows TOPIC_DELETION_DISABLED (v3); older clients get INVALID_REQUEST.
     pub fn knows_deletion_disabled(&self) -> bool {
         self.version() >= 3
     }
@@ -249,33 +251,33 @@ impl Context {
         self.version() >= since
     }
 
-    /// ListOffsets: returns whether the response has the leader epochs of offsets (4, KIP-320).
+    /// ListOffsets: returns whether the response includes the leader epoch of each offset (v4, KIP-320).
     pub fn knows_leader_epoch_of_offsets(&self) -> bool {
         self.version() >= 4
     }
 
-    /// Metadata: returns whether the authorized operations on the cluster can be requested (8 to 10, KIP-430).
+    /// Metadata: returns whether the authorized operations on the cluster can be requested (v8 to v10, KIP-430).
     pub fn may_request_cluster_operations(&self) -> bool {
         (8..=10).contains(&self.version())
     }
 
-    /// Metadata: returns whether topics can be requested by id (12, KIP-516); earlier versions require their names.
+    /// Metadata: returns whether topics can be requested by id (v12, KIP-516); earlier versions require their names.
     pub fn may_request_topics_by_id(&self) -> bool {
         self.version() >= 12
     }
 
-    /// FindCoordinator: returns whether several coordinators can be requested at once (4, KIP-699).
+    /// FindCoordinator: returns whether several coordinators can be requested at once (v4, KIP-699).
     pub fn finds_many_coordinators(&self) -> bool {
         self.version() >= 4
     }
 
-    /// FindCoordinator: returns whether the client knows share coordinators (6, KIP-932).
+    /// FindCoordinator: returns whether the client knows share coordinators (v6, KIP-932).
     pub fn knows_share_coordinators(&self) -> bool {
         self.version() >= 6
     }
 
-    /// Returns whether the client knows PRODUCER_FENCED (InitProducerId 4, the other transactional APIs 2); older clients
-    /// get INVALID_PRODUCER_EPOCH.
+    /// Returns whether the client knows PRODUCER_FENCED (InitProducerId v4, v2 of the other transactional APIs); older
+    /// clients get INVALID_PRODUCER_EPOCH.
     pub fn knows_producer_fenced(&self) -> bool {
         match self.key() {
             ApiKey::InitProducerId => self.version() >= 4,
@@ -283,75 +285,75 @@ impl Context {
         }
     }
 
-    /// AddPartitionsToTxn: returns whether the request comes from a broker and may batch several transactions (4,
+    /// AddPartitionsToTxn: returns whether the request comes from a broker and may batch several transactions (v4,
     /// KIP-890).
     pub fn has_many_transactions(&self) -> bool {
         self.version() >= 4
     }
 
     /// EndTxn: returns whether the client supports transaction version 2, which increments the epoch with every
-    /// transaction (5, KIP-890).
+    /// transaction (v5, KIP-890).
     pub fn knows_transaction_version_2(&self) -> bool {
         self.version() >= 5
     }
 
-    /// JoinGroup: returns whether the request has a rebalance timeout separate from the session timeout (1, KIP-62).
+    /// JoinGroup: returns whether the request has a rebalance timeout separate from the session timeout (v1, KIP-62).
     pub fn has_rebalance_timeout(&self) -> bool {
         self.version() >= 1
     }
 
-    /// JoinGroup: returns whether a new member must join again with the member id that it was assigned (4, KIP-394).
+    /// JoinGroup: returns whether a new member must join again with the member id that it was assigned (v4, KIP-394).
     pub fn requires_known_member_id(&self) -> bool {
         self.version() >= 4
     }
 
-    /// JoinGroup: returns whether the chosen protocol may be null (7, KIP-559).
+    /// JoinGroup: returns whether the chosen protocol may be null (v7, KIP-559).
     pub fn knows_null_protocol(&self) -> bool {
         self.version() >= 7
     }
 
-    /// JoinGroup: returns whether the response has the flag `skip_assignment` for the group's leader (9, KIP-814).
+    /// JoinGroup: returns whether the response has the flag `skip_assignment` for the group's leader (v9, KIP-814).
     pub fn can_skip_assignment(&self) -> bool {
         self.version() >= 9
     }
 
-    /// SyncGroup: returns whether the protocol type and name are required (5, KIP-559).
+    /// SyncGroup: returns whether the protocol type and name are required (v5, KIP-559).
     pub fn must_name_protocol(&self) -> bool {
         self.version() >= 5
     }
 
-    /// LeaveGroup: returns whether several members may leave at once (3, KIP-345).
+    /// LeaveGroup: returns whether several members may leave at once (v3, KIP-345).
     pub fn leaves_in_batch(&self) -> bool {
         self.version() >= 3
     }
 
-    /// OffsetCommit: returns whether the client supports member epochs, STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (9,
+    /// OffsetCommit: returns whether the client supports member epochs, STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND (v9,
     /// KIP-848).
     pub fn knows_member_epochs(&self) -> bool {
         self.version() >= 9
     }
 
-    /// OffsetFetch: returns whether the response has an error for the whole group (2, KIP-88).
+    /// OffsetFetch: returns whether the response has an error for the whole group (v2, KIP-88).
     pub fn knows_error_of_group(&self) -> bool {
         self.version() >= 2
     }
 
-    /// OffsetFetch: returns whether several groups can be requested at once (8, KIP-709).
+    /// OffsetFetch: returns whether several groups can be requested at once (v8, KIP-709).
     pub fn fetches_many_groups(&self) -> bool {
         self.version() >= 8
     }
 
-    /// DescribeGroups: returns whether a missing group is an error (6, KIP-1043).
+    /// DescribeGroups: returns whether a missing group is an error (v6, KIP-1043).
     pub fn knows_missing_groups(&self) -> bool {
         self.version() >= 6
     }
 
-    /// DescribeGroups: returns whether authorized operations can be requested (3, KIP-430).
+    /// DescribeGroups: returns whether authorized operations can be requested (v3, KIP-430).
     pub fn knows_group_operations(&self) -> bool {
         self.version() >= 3
     }
 
-    /// ConsumerGroupHeartbeat: returns whether the client generates its member id (1, KIP-1082).
+    /// ConsumerGroupHeartbeat: returns whether the client generates its member id (v1, KIP-1082).
     pub fn client_generates_member_id(&self) -> bool {
         self.version() >= 1
     }

@@ -24,7 +24,7 @@ pub struct Response<S> {
 pub struct Topic<S> {
     /// Its name, for versions that identify topics by name.
     pub name: TopicName,
-    /// Its id, for later versions.
+    /// Its id, for v13 and later.
     pub id: TopicId,
     /// Its partitions.
     pub partitions: Vec<Partition<S>>,
@@ -86,7 +86,7 @@ pub struct Endpoint {
     pub rack: Option<String>,
 }
 
-/// Encodes `response` as a frame: file slices of records, and chunks of the bytes between them.
+/// Encodes `response` as the chunks of one frame: file slices for the records, and in-memory bytes for the rest.
 pub fn encode<S: Slice>(context: &Context, response: Response<S>) -> Vec<Chunk<S>> {
     let mut out = Writer {
         chunks: Vec::with_capacity(1 + 2 * response.topics.len()),

@@ -1,6 +1,6 @@
-//! Checks the announced lengths of a request before the codec decodes it.
+//! Validates the length fields of a request or response before the codec crate (kafka-protocol) decodes it.
 //!
-//! The codec allocates memory for an array's announced length before it has read one element: a request of 20 bytes
+//! The codec allocates memory for an array's announced length before it reads any element: a request of 20 bytes
 //! could allocate gigabytes. The check walks over the request's [`Shape`]; it takes a few nanoseconds per field and no
 //! memory.
 
@@ -318,7 +318,7 @@ mod tests {
         let shape = &request_shapes::FindCoordinator;
         assert_eq!(check(shape, 3, &body([0x80, 0x80, 2], vec![b'x'; 32_767])), Ok(0));
         assert!(check(shape, 3, &body([0x81, 0x80, 2], vec![b'x'; 32_768])).is_err());
-        // Each invalid byte is replaced with three bytes.
+        // Each invalid byte would become U+FFFD (three bytes), which makes the string too long.
         assert!(replace_invalid_utf8(shape, 3, &body([0x80, 0x80, 2], vec![0xff; 32_767])).is_none());
     }
 }

@@ -116,7 +116,7 @@ mod tests {
             groups.iter().for_each(|group| listing.push(group).unwrap());
             let mut frame = BytesMut::new();
             for chunk in listing.finish::<()>().unwrap() {
-                let Chunk::Bytes(bytes) = chunk else { panic!("no files here") };
+                let Chunk::Bytes(bytes) = chunk else { panic!("the listing contains a file slice") };
                 frame.extend_from_slice(&bytes);
             }
             let mut frame = frame.freeze();

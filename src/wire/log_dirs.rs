@@ -81,7 +81,7 @@ impl Encodable for Response {
             dir.encode(&mut fields, NEWEST_IN_CODEC)?;
             // Insert the cordoned flag just before the trailing tagged field count, which must be 0.
             if fields.last() != Some(&0) {
-                bail!("tagged fields are not expected here");
+                bail!("cannot add the cordoned flag to a directory result with tagged fields");
             }
             buf.put_slice(&fields[..fields.len() - 1]);
             buf.put_u8(u8::from(self.cordoned.get(i).copied().unwrap_or(false)));
@@ -115,7 +115,7 @@ fn varint<B: ByteBufMut>(buf: &mut B, mut value: usize) {
     buf.put_u8(value as u8);
 }
 
-/// The result of one directory.
+/// The result for one directory.
 pub type Dir = codec::DescribeLogDirsResult;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Ottla-specific tagged fields (KIP-482) in Kafka's responses, for information that Kafka's protocol cannot report.
 //!
 //! A client requests a field by sending an empty one with the same tag in its request ([`request`]). Apache Kafka
-//! ignores it, and other clients ignore a field that they do not know.
+//! ignores the empty field, and other clients ignore tags that they do not know.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ schema! {
         client_host: String, 0+;
         /// The change in plain words. It may end with the reason that the client gave (KIP-800).
         reason: String, 0+;
-        /// The first few topics of a new subscription, limited to those that the client is authorized to describe.
+        /// The first few topics of a new subscription, limited to those that the requester is authorized to describe.
         topics: Vec<String>, 0+;
         /// The number of subscribed topics not listed in `topics`.
         more_topics: i32, 0+;
@@ -61,13 +61,13 @@ schema! {
         client_host: String, 0+;
         /// The principal: `User:alice`.
         principal: String, 0+;
-        /// The number of records that it wrote in the last `interval_ms`.
+        /// The number of records that the client wrote in the last `interval_ms`.
         records: i64, 0+;
-        /// The size of their batches, as sent.
+        /// The total size of the batches with those records, as sent.
         bytes: i64, 0+;
         /// The window over which `records` and `bytes` were counted, about a minute.
         interval_ms: i64, 0+;
-        /// The time of its last write, by the broker's wall clock.
+        /// The time of the client's last write, by the broker's wall clock.
         last_write: Timestamp, 0+;
     }
 }
@@ -118,12 +118,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_is_read_as_it_was_written_and_damage_is_ignored() {
+    fn a_field_round_trips_and_a_malformed_one_is_ignored() {
         let event = GroupEvent { reason: "left".to_owned(), timestamp: Timestamp(7), ..GroupEvent::default() };
         let history = GroupHistory { events: vec![event], ..GroupHistory::default() };
         let mut fields = request::<GroupHistory>();
         assert!(is_requested::<GroupHistory>(&fields) && !is_requested::<TopicProducers>(&fields));
-        assert_eq!(get::<GroupHistory>(&fields), None, "an empty field is a request");
+        assert_eq!(get::<GroupHistory>(&fields), None, "the empty field of a request should not decode");
         insert(&mut fields, &history);
         assert_eq!(get(&fields), Some(history));
         fields.insert(GroupHistory::TAG, Bytes::from_static(&[0xff, 0xff, 0xff, 0xff, 0x0f]));

@@ -1,7 +1,7 @@
 //! The layouts of all supported requests: the positions of their strings, arrays and tagged fields.
 //!
-//! Taken from Kafka 4.3's message schemas. [`super::guard`] checks announced lengths with them before the codec decodes
-//! a request. Each row is a field: name, versions, tag, type.
+//! Taken from Kafka 4.3's message schemas. [`super::guard`] uses them to validate length fields before the codec
+//! decodes a request. Each row is a field: name, versions, tag, type.
 
 use super::guard::shapes;
 

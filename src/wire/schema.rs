@@ -19,9 +19,10 @@
 //! }
 //! ```
 //!
-//! An `Option` may be null in all versions of its field, unless `nullable 4+` is given. `ignorable true` fields are
-//! left out of versions that do not have them; other fields must hold their default value in such versions
-//! ([`EncodeError::NotInVersion`]). Unknown tagged fields are kept in `unknown_tags` and written back.
+//! An `Option` may be null in all versions of its field, unless a clause such as `nullable 4+` narrows the range.
+//! Fields marked `ignorable true` are left out of versions that do not have them; other fields must hold their default
+//! value in such versions ([`EncodeError::NotInVersion`]). Unknown tagged fields are kept in `unknown_tags` and written
+//! back.
 
 mod codec;
 mod error;

@@ -61,9 +61,8 @@ pub type ServeResult<S> = Result<EncodedResponse<S>, InvalidRequest>;
 
 /// Handles the requests of one API.
 pub trait Handle<R: Request>: ApiRequestHandler {
-    /// Handles the ordered part of a request: the requests of one connection are passed in one after the other, each
-    /// when the previous call has returned. Return the part that may overlap with later requests as
-    /// [`HandlerResponse::Later`].
+    /// Handles a request. Calls for one connection are made in order, each after the previous call has returned. Return
+    /// any work that may overlap with later requests as [`HandlerResponse::Later`].
     fn handle(
         &self,
         context: &Context,
@@ -122,7 +121,7 @@ pub enum EncodedResponse<S> {
     Nothing,
     /// Close the connection.
     Close,
-    /// The response has a field set that the client's version cannot carry: a bug, and there is no correct response.
+    /// The response has a field set that the client's version cannot carry. This is a bug in the handler.
     /// Close the connection.
     Unencodable(String),
 }
@@ -136,7 +135,7 @@ pub enum InvalidRequest {
     /// The content does not match the schema, for example a null in a non-nullable field.
     #[error("the request cannot be decoded: {0}")]
     Content(String),
-    /// Its API is not in the table.
+    /// The request's API is not in the node's table of APIs.
     #[error("the API is not supported")]
     NotServed,
 }

@@ -63,7 +63,7 @@ impl Session {
         }
     }
 
-    /// Keeps the name and version of the client's software, from its first ApiVersions request.
+    /// Stores the client's software name and version from an ApiVersions request. Only the first call has an effect.
     pub fn set_software(&self, name: &str, version: &str) {
         self.software.get_or_init(|| (cut(name, MAX_SOFTWARE).to_owned(), cut(version, MAX_SOFTWARE).to_owned()));
     }
@@ -87,8 +87,8 @@ pub fn java_address(address: IpAddr) -> String {
     }
 }
 
-/// Encodes the principal of a session for an Envelope, as `DefaultKafkaPrincipalBuilder` does: two bytes of version, then
-/// `DefaultPrincipalData`.
+/// Encodes the principal of a session for an Envelope, as `DefaultKafkaPrincipalBuilder` does: two bytes of version,
+/// then `DefaultPrincipalData`.
 ///
 /// # Errors
 /// The type or name is too long.

@@ -1,4 +1,4 @@
-//! Request headers, and the table of APIs: ApiVersions and the dispatch of requests are both made from it.
+//! Request headers, and the table of APIs that drives both the ApiVersions response and request dispatch.
 
 use std::borrow::Cow;
 
@@ -34,7 +34,7 @@ impl Api {
 pub struct Header {
     /// The requested API.
     pub api: Api,
-    /// Its version; within `api.min..=api.max`, except for ApiVersions.
+    /// The requested version; within `api.min..=api.max`, except for ApiVersions.
     pub version: i16,
     /// The correlation id, which the response echoes.
     pub correlation_id: i32,
@@ -65,7 +65,7 @@ pub enum HeaderError {
 }
 
 impl Header {
-    /// Decodes the header at the front of `frame`, and leaves the body in it.
+    /// Decodes the header at the front of `frame`, and leaves only the body in `frame`.
     pub fn decode(apis: &[Api], frame: &mut Bytes) -> Result<Self, HeaderError> {
         let short = |_| HeaderError::Malformed;
         let key = frame.try_get_i16().map_err(short)?;
@@ -77,7 +77,7 @@ impl Header {
         if !is_supported && !is_unknown_api_versions {
             return Err(HeaderError::UnknownVersion { key: api.key, version });
         }
-        // The client id has the same encoding in flexible headers, so that any broker can read it.
+        // The client id is never a compact string, even in flexible headers, so that any broker can read it.
         let client_id = match frame.try_get_i16().map_err(short)? {
             ..0 => None,
             length => {

@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
-/// Decodes bytes to text. Each malformed sequence becomes U+FFFD, as in Java's `new String(bytes, UTF_8)`: half of a
-/// surrogate pair (three bytes, as in CESU-8) counts as one malformed sequence in Java, but as three in Rust.
+/// Decodes bytes to text. Each malformed sequence becomes U+FFFD, as in Java's `new String(bytes, UTF_8)`. This differs
+/// from `String::from_utf8_lossy`: half of a surrogate pair (three bytes, as in CESU-8) counts as one malformed
+/// sequence in Java, but as three in Rust.
 pub fn java(bytes: &[u8]) -> Cow<'_, str> {
     let (mut text, mut rest) = (String::new(), bytes);
     loop {

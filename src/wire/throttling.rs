@@ -114,7 +114,7 @@ mod tests {
 
     const TIME: Duration = Duration::from_millis(700);
 
-    /// Returns empty responses, encoded by the handler if `encodes` is set.
+    /// A node that returns empty responses. If `encodes` is set, its handler encodes them itself.
     pub struct Node {
         encodes: bool,
     }
@@ -184,8 +184,8 @@ mod tests {
             if let EncodedResponse::Later(later) = response {
                 response = ready(later);
             }
-            let EncodedResponse::Throttled(chunks, TIME) = response else { panic!("version {version}") };
-            let [Chunk::Bytes(frame)] = &chunks[..] else { panic!("version {version}") };
+            let EncodedResponse::Throttled(chunks, TIME) = response else { panic!("v{version}: wrong throttle time") };
+            let [Chunk::Bytes(frame)] = &chunks[..] else { panic!("v{version}: not a single in-memory chunk") };
             let mut frame: Bytes = frame.slice(4..);
             ResponseHeader::decode(&mut frame, R::Response::header_version(version)).unwrap();
             let response = R::Response::decode(&mut frame, version).unwrap();
@@ -198,7 +198,7 @@ mod tests {
     fn ready<T>(future: impl Future<Output = T>) -> T {
         match pin!(future).poll(&mut Task::from_waker(Waker::noop())) {
             Poll::Ready(output) => output,
-            Poll::Pending => panic!("nothing to wait for"),
+            Poll::Pending => panic!("the future was not ready on its first poll"),
         }
     }
 
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_throttle_time_counts() {
+    fn the_longer_of_the_handler_and_quota_throttle_times_applies() {
         let throttled = |handler_ms, quota_ms| {
             let response = HandlerResponse::<FetchResponse, NoFile>::Now(FetchResponse::default());
             let response = HandlerResponse::Throttled(Box::new(response), Duration::from_millis(handler_ms));

@@ -21,8 +21,8 @@ schema! {
         transaction_result: bool, 0+;
         topics: Vec<WritableTxnMarkerTopic>, 0+;
         coordinator_epoch: i32, 0+;
-        /// The transaction version; 0 if the coordinator does not send it. With version 2 or later, the producer epoch
-        /// was bumped for the marker (KIP-890).
+        /// The transaction version; 0 if the coordinator does not send it. With transaction version 2 or later, the
+        /// producer epoch was bumped for the marker (KIP-890).
         transaction_version: i8, 2+, ignorable true;
     }
 
@@ -43,13 +43,13 @@ schema! {
         topics: Vec<WritableTxnMarkerTopicResult>, 0+;
     }
 
-    /// The results on the partitions of a topic.
+    /// The results for the partitions of a topic.
     struct WritableTxnMarkerTopicResult {
         name: TopicName, 0+, default "".into();
         partitions: Vec<WritableTxnMarkerPartitionResult>, 0+;
     }
 
-    /// The result on one partition.
+    /// The result for one partition.
     struct WritableTxnMarkerPartitionResult {
         partition_index: PartitionIndex, 0+;
         error_code: i16, 0+;
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn version_1_is_that_of_the_codec_and_version_2_adds_the_transaction_version() {
+    fn version_1_matches_the_codec_and_version_2_adds_the_transaction_version() {
         use codec_messages::write_txn_markers_request as codec;
         let topic = codec::WritableTxnMarkerTopic::default()
             .with_name(codec_messages::TopicName(StrBytes::from_static_str("t")))

@@ -8,7 +8,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::client::InvalidResponse;
 use crate::guard::Malformed;
 
-/// Its API key, far above Kafka's.
+/// The API key, far above those that Kafka uses.
 const KEY: i16 = 0x4f74;
 
 /// Returns a message as a complete request frame.
@@ -44,7 +44,7 @@ pub fn encode_response(correlation_id: i32, message: &[u8]) -> Bytes {
 /// Returns the message in a response.
 ///
 /// # Errors
-/// The correlation id does not match the request.
+/// The frame is truncated, or its correlation id does not match the request.
 pub fn decode_response(mut frame: Bytes, correlation_id: i32) -> Result<Bytes, InvalidResponse> {
     let found = frame.try_get_i32().map_err(|_| Malformed::Truncated)?;
     if found == correlation_id {
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn encoded_requests_and_responses_are_decoded() {
+    fn requests_and_responses_round_trip() {
         let frame = encode_request(7, b"would you").slice(4..);
         assert_eq!(decode_request(&frame), Some((7, Bytes::from_static(b"would you"))));
         let frame = encode_response(7, b"yes").slice(4..);

@@ -19,9 +19,9 @@ pub struct Record {
     pub offset: i64,
 }
 
-/// Implemented by each client's program. Errors panic. The runner calls no method that a client does not support.
+/// Implemented by each client's program. Methods panic on errors. Only methods that the client supports are called.
 pub trait Client {
-    /// Returns the value of the binary header.
+    /// Returns the binary header value that the `headers` scenario sends.
     fn bytes(&self) -> Vec<u8> {
         vec![0x00, 0xff, 0x80]
     }
@@ -56,14 +56,14 @@ pub trait Client {
     fn drop_topic(&mut self, _topic: &str) {
         unsupported("delete topics")
     }
-    /// Joins the group with the topic's name until `leave` is set. Prints each record as `PARTITION OFFSET VALUE`, then
-    /// commits it.
+    /// Consumes in the group named after the topic until `leave` is set. Prints each record as
+    /// `PARTITION OFFSET VALUE`, then commits its offset.
     fn group(&mut self, _protocol: &str, _leave: Arc<AtomicBool>) {
         unsupported("join groups")
     }
 }
 
-/// Returns the settings for the security of the scenario, with librdkafka's names.
+/// Returns the scenario's TLS and SASL settings, under librdkafka's names.
 pub fn security() -> Vec<(&'static str, String)> {
     let Ok(folder) = std::env::var("OTTLA_CERTIFICATES") else { return Vec::new() };
     let file = |name: &str| format!("{folder}/{name}");
@@ -92,7 +92,7 @@ fn unsupported(what: &str) -> ! {
 /// Runs the scenario given on the command line.
 pub fn main<C: Client>(make: impl FnOnce(&str, &str) -> C) {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let [address, topic, scenario] = args.as_slice() else { panic!("PROGRAM ADDRESS TOPIC SCENARIO") };
+    let [address, topic, scenario] = args.as_slice() else { panic!("usage: PROGRAM ADDRESS TOPIC SCENARIO") };
     let mut client = make(address, topic);
     run(&mut client, topic, scenario);
 }
@@ -126,7 +126,7 @@ fn run(client: &mut impl Client, topic: &str, scenario: &str) {
         "batches" => {
             round_trip(client, 0, numbered(0..10_000), 0, "gzip", false);
             let first = &client.read(0, 5003, 10)[0];
-            assert_eq!((first.offset, &first.value), (5003, &Some(text(5003))), "in the middle of a batch");
+            assert_eq!((first.offset, &first.value), (5003, &Some(text(5003))), "a read should start mid-batch");
         }
         "idempotent" => round_trip(client, 0, numbered(0..500), 0, "none", true),
         "transactions" => {
@@ -135,7 +135,7 @@ fn run(client: &mut impl Client, topic: &str, scenario: &str) {
             }
             let expected: Vec<_> = numbered(0..10).into_iter().chain(numbered(20..30)).map(|it| it.value).collect();
             let seen: Vec<_> = client.read(0, 0, expected.len()).into_iter().map(|it| it.value).collect();
-            assert!(seen == expected, "other records than the committed ones are read");
+            assert!(seen == expected, "exactly the committed records should be read");
         }
         "reconnect" => {
             round_trip(client, 0, numbered(0..10), 0, "none", false);
@@ -170,9 +170,9 @@ fn round_trip(
     assert_eq!(seen.len(), records.len());
     for ((expected, it), offset) in records.iter().zip(seen).zip(first..) {
         assert_eq!(it.offset, offset);
-        assert!(it.key == expected.key, "another key at {offset}: {:?}", it.key);
-        assert!(it.value == expected.value, "another value at {offset}");
-        assert_eq!(it.headers, expected.headers, "headers at {offset}");
+        assert!(it.key == expected.key, "the key at {offset} should be the one sent, but is {:?}", it.key);
+        assert!(it.value == expected.value, "the value at {offset} should be the one sent");
+        assert_eq!(it.headers, expected.headers, "the headers at {offset} should be those sent");
     }
 }
 
@@ -188,17 +188,17 @@ fn keys(client: &mut impl Client) {
     let mut expected: Vec<_> = numbered(0..200).into_iter().map(|it| it.value).collect();
     expected.sort();
     seen.sort();
-    assert!(seen == expected, "{} values are read, not those of 200 records", seen.len());
+    assert!(seen == expected, "the {} values read should match the 200 sent", seen.len());
 }
 
 fn times(client: &mut impl Client) {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() as i64;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock should be past 1970").as_millis() as i64;
     let base = now - 60_000;
     let stamped = numbered(0..3).into_iter().zip(0..);
     let stamped = stamped.map(|(it, i)| Record { timestamp: Some(base + 1000 * i), ..it });
     client.send(Some(0), stamped.collect(), "none", false);
     let found = [base, base + 1, base + 2000, base + 2001].map(|timestamp| client.offset_at(0, timestamp));
-    assert_eq!(found, [Some(0), Some(1), Some(2), None], "offsets of times");
+    assert_eq!(found, [Some(0), Some(1), Some(2), None], "lookups should find the first record at or after the time");
     let first = &client.read(0, 1, 2)[0];
     assert_eq!((first.offset, first.timestamp, &first.value), (1, Some(base + 1000), &Some(text(1))));
 }
@@ -234,7 +234,7 @@ fn wait() {
 }
 
 fn line() {
-    std::io::stdin().read_line(&mut String::new()).expect("a line");
+    std::io::stdin().read_line(&mut String::new()).expect("stdin should be readable");
 }
 
 /// Returns a flag that is set once stdin has a line.
@@ -252,5 +252,5 @@ fn leave_signal() -> Arc<AtomicBool> {
 #[allow(dead_code, reason = "not every client has groups")]
 pub fn print_record(partition: i32, offset: i64, value: &[u8]) {
     let mut out = std::io::stdout().lock();
-    writeln!(out, "{partition} {offset} {}", String::from_utf8_lossy(value)).expect("a reader");
+    writeln!(out, "{partition} {offset} {}", String::from_utf8_lossy(value)).expect("stdout should be writable");
 }

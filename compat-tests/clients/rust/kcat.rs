@@ -18,7 +18,7 @@ struct Kcat {
     reader: Option<Reader>,
 }
 
-/// A running consumer, which continues if the next read starts at its next offset.
+/// A running consumer, which is reused if the next read starts where the last one ended.
 struct Reader {
     child: Child,
     lines: BufReader<ChildStdout>,
@@ -35,18 +35,19 @@ impl Kcat {
         let mut command = Command::new("kcat");
         command.args(["-b", &self.address]).args(args);
         for (key, value) in contract::security() {
-            // The SCRAM of Debian's librdkafka 2.0 repeats a nonce. Apache Kafka rejects that too (CVE-2024-56128).
+            // Use PLAIN: with SCRAM, Debian's librdkafka 2.0 repeats the client nonce, which both Ottla and
+            // Apache Kafka reject (CVE-2024-56128).
             let value = if key == "sasl.mechanism" { "PLAIN" } else { &value };
             command.args(["-X", &format!("{key}={value}")]);
         }
         command
     }
 
-    /// Produces records with one call of kcat. They must have the same headers, and an empty key or value must mean the
-    /// same, null or empty, in all of them.
+    /// Produces records with one call of kcat. They must all have the same headers. They must not mix null and empty
+    /// keys or values, because `-Z` sends every empty one as null.
     fn produce(&self, partition: Option<i32>, records: &[Record], codec: &str, idempotent: bool) {
-        // The end of the input also ends the linger time, so that all records are in one batch. A batch of one record
-        // would not be compressed.
+        // The long linger time collects the records in one batch; a batch of one record would not be compressed.
+        // This adds no delay, because kcat flushes at the end of its input.
         let mut command = self.command(&["-P", "-t", &self.topic, "-K", "\t", "-z", codec, "-X", "linger.ms=1000"]);
         command.args(["-X", &format!("enable.idempotence={idempotent}"), "-X", "acks=all"]);
         if let Some(partition) = partition {
@@ -59,14 +60,14 @@ impl Kcat {
             let header = [key.as_bytes(), b"=", value].concat();
             command.arg("-H").arg(OsString::from_vec(header));
         }
-        let mut child = command.stdin(Stdio::piped()).spawn().expect("kcat");
-        let mut stdin = child.stdin.take().expect("a pipe");
+        let mut child = command.stdin(Stdio::piped()).spawn().expect("kcat should start");
+        let mut stdin = child.stdin.take().expect("stdin should be piped");
         for it in records {
             let (key, value) = (it.key.as_deref().unwrap_or_default(), it.value.as_deref().unwrap_or_default());
-            stdin.write_all(&[key, b"\t", value, b"\n"].concat()).expect("it reads");
+            stdin.write_all(&[key, b"\t", value, b"\n"].concat()).expect("kcat should read its input");
         }
         drop(stdin);
-        assert!(child.wait().expect("an end").success());
+        assert!(child.wait().expect("kcat should exit").success());
     }
 }
 
@@ -91,14 +92,15 @@ impl Client for Kcat {
             let (p, o) = (partition.to_string(), offset.to_string());
             let format = "%o\t%T\t%K\t%S\t%k\t%s\t%h\n";
             let args = ["-C", "-u", "-q", "-t", &self.topic, "-p", &p, "-o", &o, "-X", "check.crcs=true", "-f", format];
-            let mut child = self.command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("kcat");
-            let lines = BufReader::new(child.stdout.take().expect("a pipe"));
+            let mut child =
+                self.command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("kcat should start");
+            let lines = BufReader::new(child.stdout.take().expect("stdout should be piped"));
             if let Some(mut before) = self.reader.replace(Reader { child, lines, partition, next: offset }) {
-                before.child.kill().expect("a running one");
-                before.child.wait().expect("an end");
+                before.child.kill().expect("killing the previous kcat should succeed");
+                before.child.wait().expect("kcat should exit");
             }
         }
-        let reader = self.reader.as_mut().expect("a reader");
+        let reader = self.reader.as_mut().expect("a reader should have been started");
         let seen: Vec<Record> = (0..count).map(|_| record(&mut reader.lines)).collect();
         reader.next = offset + count as i64;
         seen
@@ -106,14 +108,16 @@ impl Client for Kcat {
 
     fn ends(&mut self, partition: i32) -> (i64, i64) {
         let at = |time: i64| {
-            let output =
-                self.command(&["-Q", "-t", &format!("{}:{partition}:{time}", self.topic)]).output().expect("kcat");
+            let output = self
+                .command(&["-Q", "-t", &format!("{}:{partition}:{time}", self.topic)])
+                .output()
+                .expect("kcat should run");
             let text = String::from_utf8_lossy(&output.stdout).into_owned();
             text.trim()
                 .rsplit(' ')
                 .next()
                 .and_then(|word| word.parse().ok())
-                .unwrap_or_else(|| panic!("kcat printed {text}"))
+                .unwrap_or_else(|| panic!("cannot parse kcat's output: {text}"))
         };
         (at(-2), at(-1))
     }
@@ -122,17 +126,17 @@ impl Client for Kcat {
         let settings = ["heartbeat.interval.ms=300", "auto.commit.interval.ms=100", "auto.offset.reset=earliest"];
         let settings: Vec<&str> = settings.iter().flat_map(|it| ["-X", it]).collect();
         let args = [&["-G", &self.topic, "-u", "-q", "-f", "%p %o %s\n"][..], &settings, &[&self.topic]].concat();
-        let mut child = self.command(&args).stdin(Stdio::null()).spawn().expect("kcat");
+        let mut child = self.command(&args).stdin(Stdio::null()).spawn().expect("kcat should start");
         while !leave.load(Ordering::Relaxed) {
-            assert!(child.try_wait().expect("a status").is_none(), "kcat ended by itself");
+            assert!(child.try_wait().expect("try_wait should succeed").is_none(), "kcat should still be running");
             std::thread::sleep(Duration::from_millis(50));
         }
         // SIGINT, as sent by Ctrl-C, makes kcat leave the group and exit.
-        let killed = Command::new("kill").args(["-INT", &child.id().to_string()]).status().expect("kill");
+        let killed = Command::new("kill").args(["-INT", &child.id().to_string()]).status().expect("kill should run");
         assert!(killed.success());
         let end = Instant::now() + TIMEOUT;
-        while child.try_wait().expect("a status").is_none() {
-            assert!(Instant::now() < end, "kcat does not end");
+        while child.try_wait().expect("try_wait should succeed").is_none() {
+            assert!(Instant::now() < end, "kcat should exit after SIGINT");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -148,18 +152,18 @@ impl Drop for Kcat {
     }
 }
 
-/// Parses a line of the reader's format. A negative length means null.
+/// Parses a line in the `-f` format that `read` passes to kcat. A negative length means null.
 fn record(lines: &mut impl BufRead) -> Record {
     let mut line = Vec::new();
-    lines.read_until(b'\n', &mut line).expect("a line");
+    lines.read_until(b'\n', &mut line).expect("kcat's output should be readable");
     let fields: Vec<&[u8]> = line.strip_suffix(b"\n").unwrap_or(&line).split(|byte| *byte == b'\t').collect();
     let [offset, time, key_length, value_length, key, value, headers] = fields.as_slice() else {
-        panic!("kcat printed {}", String::from_utf8_lossy(&line))
+        panic!("cannot parse kcat's output: {}", String::from_utf8_lossy(&line))
     };
-    let number = |text: &[u8]| String::from_utf8_lossy(text).parse::<i64>().expect("a number");
+    let number = |text: &[u8]| String::from_utf8_lossy(text).parse::<i64>().expect("the field should be a number");
     let some = |length: &[u8], text: &[u8]| (number(length) >= 0).then(|| text.to_vec());
     let header = |text: &[u8]| {
-        let at = text.iter().position(|byte| *byte == b'=').expect("a header's value");
+        let at = text.iter().position(|byte| *byte == b'=').expect("a header should be KEY=VALUE");
         (String::from_utf8_lossy(&text[..at]).into_owned(), text[at + 1..].to_vec())
     };
     let headers = headers.split(|byte| *byte == b',').filter(|text| !text.is_empty());

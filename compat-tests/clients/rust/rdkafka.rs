@@ -32,14 +32,14 @@ fn main() {
     contract::main(|address, topic| RustRdkafka {
         address: address.to_owned(),
         topic: topic.to_owned(),
-        runtime: Runtime::new().expect("a runtime"),
+        runtime: Runtime::new().expect("the runtime should start"),
         producers: BTreeMap::new(),
         transactional: None,
         // A group id is required even without a subscription.
         consumer: config(address, &[("group.id", "assigned"), ("enable.auto.commit", "false"), ("check.crcs", "true")])
             .create()
-            .expect("a consumer"),
-        admin: config(address, &[]).create().expect("an administrator"),
+            .expect("the consumer config should be valid"),
+        admin: config(address, &[]).create().expect("the admin client config should be valid"),
     });
 }
 
@@ -69,7 +69,7 @@ impl RustRdkafka {
                 ("linger.ms", "50"),
                 ("acks", "all"),
             ];
-            config(&self.address, &settings).create().expect("a producer")
+            config(&self.address, &settings).create().expect("config should be valid")
         };
         self.producers.entry((codec.to_owned(), idempotent)).or_insert_with(make).clone()
     }
@@ -91,49 +91,53 @@ impl Client for RustRdkafka {
                 };
                 record.headers = Some(it.headers.iter().fold(OwnedHeaders::new(), with));
             }
-            sent.push(producer.send_result(record).map_err(|(error, _)| error).expect("room in the queue"));
+            sent.push(producer.send_result(record).map_err(|(error, _)| error).expect("the queue should have room"));
         }
         for it in sent {
             let stored = self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, it).await });
-            stored.expect("stored in time").expect("a producer").map_err(|(error, _)| error).expect("stored");
+            stored
+                .expect("the delivery report should arrive in time")
+                .expect("the producer should still exist")
+                .map_err(|(error, _)| error)
+                .expect("the record should be acknowledged");
         }
     }
 
     fn transact(&mut self, partition: i32, records: Vec<Record>, commit: bool) {
         let make = || {
             let producer: FutureProducer =
-                config(&self.address, &[("transactional.id", &self.topic)]).create().expect("a producer");
-            producer.init_transactions(TIMEOUT).expect("initialized");
+                config(&self.address, &[("transactional.id", &self.topic)]).create().expect("config should be valid");
+            producer.init_transactions(TIMEOUT).expect("transactions should be initialized");
             producer
         };
         let producer = self.transactional.get_or_insert_with(make);
-        producer.begin_transaction().expect("begun");
+        producer.begin_transaction().expect("the transaction should begin");
         for it in &records {
             let mut record = FutureRecord::<[u8], [u8]>::to(&self.topic).partition(partition);
             (record.key, record.payload) = (it.key.as_deref(), it.value.as_deref());
-            let sent = producer.send_result(record).map_err(|(error, _)| error).expect("room in the queue");
-            let stored = self.runtime.block_on(sent).expect("a producer");
-            stored.map_err(|(error, _)| error).expect("stored");
+            let sent = producer.send_result(record).map_err(|(error, _)| error).expect("the queue should have room");
+            let stored = self.runtime.block_on(sent).expect("the producer should still exist");
+            stored.map_err(|(error, _)| error).expect("the record should be acknowledged");
         }
         let ended = if commit { producer.commit_transaction(TIMEOUT) } else { producer.abort_transaction(TIMEOUT) };
-        ended.expect("ended");
+        ended.expect("the transaction should commit or abort");
     }
 
     fn read(&mut self, partition: i32, offset: i64, count: usize) -> Vec<Record> {
         let mut at = TopicPartitionList::new();
-        at.add_partition_offset(&self.topic, partition, Offset::Offset(offset)).expect("an offset");
-        self.consumer.assign(&at).expect("assigned");
+        at.add_partition_offset(&self.topic, partition, Offset::Offset(offset)).expect("the offset should be valid");
+        self.consumer.assign(&at).expect("the partition should be assigned");
         let mut seen = Vec::new();
         let end = Instant::now() + TIMEOUT;
         while seen.len() < count {
-            assert!(Instant::now() < end, "{} of {count} records after {TIMEOUT:?}", seen.len());
-            // Errors of a stopped broker are ignored: the client retries by itself.
+            assert!(Instant::now() < end, "read only {} of {count} records in {TIMEOUT:?}", seen.len());
+            // Errors are ignored: the broker may be restarting, and the client retries by itself.
             let Some(Ok(it)) = self.consumer.poll(Duration::from_secs(1)) else { continue };
             let headers = it.headers().into_iter().flat_map(Headers::iter);
             seen.push(Record {
                 key: it.key().map(<[u8]>::to_vec),
                 value: it.payload().map(<[u8]>::to_vec),
-                headers: headers.map(|it| (it.key.to_owned(), it.value.expect("not null").to_vec())).collect(),
+                headers: headers.map(|it| (it.key.to_owned(), it.value.expect("should be set").to_vec())).collect(),
                 timestamp: it.timestamp().to_millis(),
                 offset: it.offset(),
             });
@@ -142,14 +146,14 @@ impl Client for RustRdkafka {
     }
 
     fn ends(&mut self, partition: i32) -> (i64, i64) {
-        self.consumer.fetch_watermarks(&self.topic, partition, TIMEOUT).expect("watermarks")
+        self.consumer.fetch_watermarks(&self.topic, partition, TIMEOUT).expect("the watermarks should be returned")
     }
 
     fn offset_at(&mut self, partition: i32, time: i64) -> Option<i64> {
         let mut times = TopicPartitionList::new();
-        times.add_partition_offset(&self.topic, partition, Offset::Offset(time)).expect("a time");
-        let found = self.consumer.offsets_for_times(times, TIMEOUT).expect("offsets");
-        match found.find_partition(&self.topic, partition).expect("the partition").offset() {
+        times.add_partition_offset(&self.topic, partition, Offset::Offset(time)).expect("the time should be valid");
+        let found = self.consumer.offsets_for_times(times, TIMEOUT).expect("the lookup by timestamp should succeed");
+        match found.find_partition(&self.topic, partition).expect("the result should have the partition").offset() {
             Offset::Offset(offset) => Some(offset),
             _ => None,
         }
@@ -158,36 +162,37 @@ impl Client for RustRdkafka {
     fn create(&mut self, topic: &str, partitions: i32, (key, value): (&str, &str)) {
         let wanted = NewTopic::new(topic, partitions, TopicReplication::Fixed(1)).set(key, value);
         let made = self.runtime.block_on(self.admin.create_topics([&wanted], &options()));
-        made.expect("a response")[0].as_ref().expect("made");
+        made.expect("broker should respond")[0].as_ref().expect("the topic should be created");
     }
 
     fn partitions(&mut self, topic: &str) -> Option<usize> {
-        let metadata = self.consumer.fetch_metadata(None, TIMEOUT).expect("metadata");
+        let metadata = self.consumer.fetch_metadata(None, TIMEOUT).expect("the Metadata request should succeed");
         metadata.topics().iter().find(|it| it.name() == topic).map(|it| it.partitions().len())
     }
 
     fn config(&mut self, topic: &str, key: &str) -> String {
         let resource = ResourceSpecifier::Topic(topic);
-        let found = self.runtime.block_on(self.admin.describe_configs([&resource], &options())).expect("a response");
-        let found = found[0].as_ref().expect("described").get(key).expect("the key");
-        found.value.clone().expect("a value")
+        let found =
+            self.runtime.block_on(self.admin.describe_configs([&resource], &options())).expect("broker should respond");
+        let found = found[0].as_ref().expect("DescribeConfigs should succeed").get(key).expect("the key should exist");
+        found.value.clone().expect("the config should have a value")
     }
 
     fn alter(&mut self, topic: &str, key: &str, value: &str) {
         let change = AlterConfig::new(ResourceSpecifier::Topic(topic)).set(key, value);
         let done = self.runtime.block_on(self.admin.alter_configs([&change], &options()));
-        done.expect("a response")[0].as_ref().expect("altered");
+        done.expect("broker should respond")[0].as_ref().expect("the config should be altered");
     }
 
     fn grow(&mut self, topic: &str, partitions: usize) {
         let wanted = NewPartitions::new(topic, partitions);
         let done = self.runtime.block_on(self.admin.create_partitions([&wanted], &options()));
-        done.expect("a response")[0].as_ref().expect("grown");
+        done.expect("broker should respond")[0].as_ref().expect("the partitions should be added");
     }
 
     fn drop_topic(&mut self, topic: &str) {
         let done = self.runtime.block_on(self.admin.delete_topics(&[topic], &options()));
-        done.expect("a response")[0].as_ref().expect("dropped");
+        done.expect("broker should respond")[0].as_ref().expect("the topic should be deleted");
     }
 
     fn group(&mut self, protocol: &str, leave: Arc<AtomicBool>) {
@@ -200,12 +205,12 @@ impl Client for RustRdkafka {
         if protocol == "classic" {
             settings.push(("heartbeat.interval.ms", "300"));
         }
-        let member: BaseConsumer = config(&self.address, &settings).create().expect("a member");
-        member.subscribe(&[&self.topic]).expect("subscribed");
+        let member: BaseConsumer = config(&self.address, &settings).create().expect("config should be valid");
+        member.subscribe(&[&self.topic]).expect("the subscription should succeed");
         while !leave.load(Ordering::Relaxed) {
             let Some(Ok(it)) = member.poll(Duration::from_millis(200)) else { continue };
             print_record(it.partition(), it.offset(), it.payload().unwrap_or_default());
-            // After a rebalance, the new owner of the partition reads the record again.
+            // The commit may fail during a rebalance. The partition's new owner then reads the record again.
             let _ = member.commit_message(&it, CommitMode::Sync);
         }
     }

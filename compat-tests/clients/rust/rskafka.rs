@@ -1,4 +1,4 @@
-//! rskafka, a client for single partitions, without partitioner and groups.
+//! rskafka, a client that works on individual partitions. It has no partitioner and no consumer groups.
 
 mod contract;
 
@@ -24,31 +24,33 @@ struct Rskafka {
 
 fn main() {
     contract::main(|address, topic| {
-        let runtime = Runtime::new().expect("a runtime");
+        let runtime = Runtime::new().expect("the runtime should start");
         let backoff =
             BackoffConfig { max_backoff: Duration::from_secs(1), deadline: Some(TIMEOUT), ..Default::default() };
         let client = secure(ClientBuilder::new(vec![address.to_owned()])).backoff_config(backoff).build();
-        let client = runtime.block_on(client).expect("a client");
+        let client = runtime.block_on(client).expect("the client should connect");
         Rskafka { topic: topic.to_owned(), runtime, client, partitions: BTreeMap::new() }
     });
 }
 
-/// Adds TLS with a login or a certificate, if the scenario has them.
+/// Adds TLS with a SASL login or a client certificate, if the scenario uses TLS.
 fn secure(builder: ClientBuilder) -> ClientBuilder {
     let settings = BTreeMap::from_iter(contract::security());
     if settings.is_empty() {
         return builder;
     }
-    let certificate = |key: &str| CertificateDer::from_pem_file(&settings[key]).expect("a certificate");
+    let certificate = |key: &str| CertificateDer::from_pem_file(&settings[key]).expect("the certificate should load");
     let mut roots = rustls::RootCertStore::empty();
-    roots.add(certificate("ssl.ca.location")).expect("an authority");
+    roots.add(certificate("ssl.ca.location")).expect("the CA certificate should be valid");
     let tls = rustls::ClientConfig::builder().with_root_certificates(roots);
     if let Some(user) = settings.get("sasl.username") {
         let login = SaslConfig::ScramSha512(Credentials::new(user.clone(), settings["sasl.password"].clone()));
         return builder.tls_config(Arc::new(tls.with_no_client_auth())).sasl_config(login);
     }
-    let key = PrivateKeyDer::from_pem_file(&settings["ssl.key.location"]).expect("a key");
-    let tls = tls.with_client_auth_cert(vec![certificate("ssl.certificate.location")], key).expect("a matching key");
+    let key = PrivateKeyDer::from_pem_file(&settings["ssl.key.location"]).expect("the private key should load");
+    let tls = tls
+        .with_client_auth_cert(vec![certificate("ssl.certificate.location")], key)
+        .expect("the key should match the certificate");
     builder.tls_config(Arc::new(tls))
 }
 
@@ -56,7 +58,7 @@ impl Rskafka {
     fn partition(&mut self, partition: i32) -> Arc<PartitionClient> {
         let make = || {
             let client = self.client.partition_client(self.topic.clone(), partition, UnknownTopicHandling::Retry);
-            Arc::new(self.runtime.block_on(client).expect("a partition"))
+            Arc::new(self.runtime.block_on(client).expect("the partition client should connect"))
         };
         Arc::clone(self.partitions.entry(partition).or_insert_with(make))
     }
@@ -71,7 +73,7 @@ impl Client for Rskafka {
             "zstd" => Compression::Zstd,
             _ => Compression::NoCompression,
         };
-        let client = self.partition(partition.expect("a partition"));
+        let client = self.partition(partition.expect("the scenario should name a partition"));
         let record = |it: Record| rskafka::record::Record {
             key: it.key,
             value: it.value,
@@ -85,13 +87,13 @@ impl Client for Rskafka {
         for record in records {
             if size + record.approximate_size() > 900_000 && !batch.is_empty() {
                 let full = std::mem::take(&mut batch);
-                self.runtime.block_on(client.produce(full, compression)).expect("stored");
+                self.runtime.block_on(client.produce(full, compression)).expect("the batch should be acknowledged");
                 size = 0;
             }
             size += record.approximate_size();
             batch.push(record);
         }
-        self.runtime.block_on(client.produce(batch, compression)).expect("stored");
+        self.runtime.block_on(client.produce(batch, compression)).expect("the batch should be acknowledged");
     }
 
     fn read(&mut self, partition: i32, mut offset: i64, count: usize) -> Vec<Record> {
@@ -100,7 +102,7 @@ impl Client for Rskafka {
         while seen.len() < count {
             let fetch =
                 async { tokio::time::timeout(TIMEOUT, client.fetch_records(offset, 1..10_000_000, 1000)).await };
-            for it in self.runtime.block_on(fetch).expect("a response in time").expect("records").0 {
+            for it in self.runtime.block_on(fetch).expect("Fetch should return").expect("Fetch should succeed").0 {
                 offset = it.offset + 1;
                 seen.push(Record {
                     key: it.record.key,
@@ -117,17 +119,20 @@ impl Client for Rskafka {
 
     fn ends(&mut self, partition: i32) -> (i64, i64) {
         let client = self.partition(partition);
-        let at = |at| self.runtime.block_on(client.get_offset(at)).expect("an offset");
+        let at = |at| self.runtime.block_on(client.get_offset(at)).expect("ListOffsets should succeed");
         (at(OffsetAt::Earliest), at(OffsetAt::Latest))
     }
 
     fn offset_at(&mut self, partition: i32, time: i64) -> Option<i64> {
         let client = self.partition(partition);
-        let found = self.runtime.block_on(client.get_offset(OffsetAt::Timestamp(stamp(time)))).expect("an offset");
+        let found = self
+            .runtime
+            .block_on(client.get_offset(OffsetAt::Timestamp(stamp(time))))
+            .expect("ListOffsets should succeed");
         (found >= 0).then_some(found)
     }
 }
 
 fn stamp(ms: i64) -> DateTime<Utc> {
-    DateTime::from_timestamp_millis(ms).expect("a time")
+    DateTime::from_timestamp_millis(ms).expect("the timestamp should be in range")
 }

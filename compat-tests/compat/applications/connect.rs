@@ -1,5 +1,5 @@
-//! Kafka Connect with `exactly.once.source.support`: a file is copied to a topic, line by line, while the worker is killed
-//! and replaced.
+//! Kafka Connect with `exactly.once.source.support`: a file is copied to a topic, line by line. Partway through, the
+//! worker is killed and replaced.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -18,7 +18,7 @@ use crate::raw::{Connection, admin};
 
 const LINES: usize = 100_000;
 /// Lines per transaction. The connector reads up to 1,024 bytes ahead, and emits those buffered lines only when it can
-/// read more from the file. A batch is larger than that, so no line stays buffered at the end.
+/// read more from the file. A batch is larger than that buffer, so no line stays buffered at the end.
 const BATCH_SIZE: usize = 200;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -75,7 +75,7 @@ fn create_connector(worker: &Process, port: u16, dir: &Path, topic: &str) -> Res
             return Ok(());
         }
         worker.ensure_running()?;
-        ensure!(since.left_of(START_TIMEOUT).is_some(), "the worker responds with {response:?}");
+        ensure!(since.left_of(START_TIMEOUT).is_some(), "the worker did not create the connector: {response:?}");
         crate::pause::short();
     }
 }

@@ -1,5 +1,5 @@
-//! Kafka's TransactionalMessageCopier: a group of copiers, which abort at random, copies a topic. The copy must have the
-//! same records in the same order.
+//! Kafka's TransactionalMessageCopier: a group of copiers copies a topic, aborting transactions at random. The copy
+//! must have the same records in the same order.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Applications of other frameworks that copy a topic and fail at random. The copy must have every record once, in order.
+//! Spring, Flink and Quix Streams applications that copy a topic and inject random failures. The copy must have
+//! every record once, in order.
 
 use std::process::Command;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::raw::{Connection, admin};
 const RECORDS: usize = 2000;
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns the command of an application. Its arguments are the bootstrap servers, the input topic and the output topic.
+/// Returns the command that runs an application. The caller adds the bootstrap servers and the input and output topics.
 type Program = fn() -> Result<Command>;
 
 const APPLICATIONS: &[(&str, Program)] =

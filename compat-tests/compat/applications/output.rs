@@ -1,4 +1,4 @@
-//! Writes numbers as the input of an application that copies them, and reads its output with `read_committed`.
+//! Writes numbers to an application's input topic, and reads the application's output topic with `read_committed`.
 
 use std::time::Duration;
 
@@ -6,9 +6,9 @@ use anyhow::{Context, Result, ensure};
 
 use crate::kit::{Stopwatch, programs};
 
-/// Time limit for the last transactions after the load.
+/// Time limit for the expected records to be committed to the output topic.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Time between two reads of a topic that is not complete.
+/// Time between two reads of a topic that does not have all expected records yet.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// A record of the output topic.
@@ -51,14 +51,14 @@ pub fn write_numbers(address: &str, topic: &str, partitions: i32, count: usize) 
 /// Checks that each partition has committed records with the numbers from 0 to `count - 1`, in order.
 ///
 /// # Errors
-/// A record is missing, duplicated or moved.
+/// A record is missing, duplicated or out of order.
 pub fn check_numbers(address: &str, topic: &str, partitions: i32, count: usize) -> Result<()> {
     let records = committed(address, topic)?;
     for partition in 0..partitions {
         let values = records.iter().filter(|record| record.partition == partition).map(|record| &record.value);
         let found = values.clone().count();
         let wrong = values.zip(0..).find(|(value, n)| **value != n.to_string());
-        ensure!(wrong.is_none(), "{topic}-{partition} has (value, position) {wrong:?}");
+        ensure!(wrong.is_none(), "{topic}-{partition} has a wrong record: (value, expected) = {wrong:?}");
         ensure!(found == count, "{topic}-{partition} has {found} of {count} records");
     }
     Ok(())

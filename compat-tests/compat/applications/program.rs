@@ -25,7 +25,7 @@ const QUIX: &[File] = &[
     ("copy_topic.py", include_str!("../../applications/quix/copy_topic.py")),
 ];
 
-/// Returns the command of the word count with Kafka Streams.
+/// Returns the command that runs the Kafka Streams word count.
 pub fn word_count() -> Result<Command> {
     let jars = jars::ensure()?;
     let here = cached("application-kafka", KAFKA, |here| javac(here, &jars.classpath(), "WordCount.java"))?;
@@ -54,7 +54,7 @@ pub fn quix() -> Result<Command> {
     Ok(python)
 }
 
-/// Returns the command of `Copy.java` with the dependencies of its `pom.xml`.
+/// Returns the command that runs `Copy.java` with the dependencies of its `pom.xml`.
 fn maven(name: &str, files: &[File]) -> Result<Command> {
     let here = cached(name, files, |here| {
         let mut maven = Command::new("mvn");

@@ -60,7 +60,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     for record in output::committed(&addresses, "counts")? {
         let count = counts.entry(record.key.clone()).or_default();
         *count += 1;
-        ensure!(record.value == count.to_string(), "after {} follows {record:?}", *count - 1);
+        ensure!(record.value == count.to_string(), "wrong count after {}: {record:?}", *count - 1);
     }
     ensure!(counts == expected, "counted {counts:?} instead of {expected:?}");
     Ok(format!("{total} words counted, {kills} kills of brokers"))

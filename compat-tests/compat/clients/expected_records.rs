@@ -48,7 +48,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
             let mut expected: Vec<Vec<u8>> = numbered(0..200).into_iter().filter_map(|it| it.key).collect();
             keys.sort();
             expected.sort();
-            ensure!(keys == expected, "{} keys are stored, not those of 200 records", keys.len());
+            ensure!(keys == expected, "the {} stored keys do not match the 200 sent", keys.len());
             client.partitioner.check(&all)
         }
         "time" => {
@@ -56,7 +56,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
             let times: Vec<i64> = records(stored, 0).map(|it| it.timestamp).collect();
             let first = times.first().context("no record")?;
             let since: Vec<i64> = times.iter().map(|time| time - first).collect();
-            ensure!(since == [0, 1000, 2000], "the records are {since:?} ms after the first");
+            ensure!(since == [0, 1000, 2000], "wrong timestamps: {since:?} ms after the first record");
             Ok(())
         }
         "large" => {
@@ -76,7 +76,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
             let id = batches.first().map_or(-1, |batch| batch.producer.id);
             ensure!(id >= 0, "the batches have no producer id");
             for batch in batches {
-                ensure!(batch.producer.id == id, "batches of producers {id} and {}", batch.producer.id);
+                ensure!(batch.producer.id == id, "the producer ids differ: {id} and {}", batch.producer.id);
                 ensure!(
                     i64::from(batch.producer.sequence) == batch.base,
                     "the batch at {} has sequence {}",
@@ -115,11 +115,11 @@ fn transactions(batches: &[StoredBatch]) -> Result<()> {
         (is_committed, values.collect::<Vec<_>>())
     });
     let found: Vec<_> = ended.iter().map(|(is_committed, values)| (is_committed, values.len())).collect();
-    ensure!(open.is_empty() && ended == expected, "the transactions and their numbers of records are {found:?}");
+    ensure!(open.is_empty() && ended == expected, "wrong transactions; (committed, record count): {found:?}");
     Ok(())
 }
 
-/// Returns records with the key `key-i` and the value `text(i)`.
+/// Returns records with the key `key-i` and the value `value i`, followed by compressible padding.
 fn numbered(range: std::ops::Range<usize>) -> Vec<Expected> {
     let text = |i: usize| format!("value {i} {}", "compressible ".repeat(i % 20));
     let bytes = |text: String| Some(text.into_bytes());
@@ -129,7 +129,7 @@ fn numbered(range: std::ops::Range<usize>) -> Vec<Expected> {
 /// Checks that this partition has exactly these records, in order from offset 0, and that the others are empty.
 fn check_only(stored: &[Vec<StoredBatch>], partition: usize, expected: &[Expected]) -> Result<()> {
     for (other, batches) in stored.iter().enumerate().filter(|(other, _)| *other != partition) {
-        ensure!(batches.is_empty(), "there are batches in partition {other}");
+        ensure!(batches.is_empty(), "partition {other} has batches, but should be empty");
     }
     let found = records(stored, partition).count();
     ensure!(found == expected.len(), "{found} records are stored, not {}", expected.len());
@@ -158,7 +158,7 @@ fn records(stored: &[Vec<StoredBatch>], partition: usize) -> impl Iterator<Item 
     stored.get(partition).into_iter().flatten().flat_map(|batch| &batch.records)
 }
 
-/// Checks that every batch has the codec `name`, or none if it is small. librdkafka and franz-go send a batch
+/// Checks that every batch has the codec `name`. Small batches may have none: librdkafka and franz-go send a batch
 /// uncompressed if the codec does not make it smaller, and the first record may well be alone in its batch.
 fn codec(stored: &[Vec<StoredBatch>], partition: usize, name: &str) -> Result<()> {
     let length = |field: &Option<Vec<u8>>| field.as_ref().map_or(0, Vec::len);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_with_another_codec_is_rejected() {
+    fn a_batch_with_the_wrong_codec_is_rejected() {
         let stored = |codec| {
             let batches = vec![batch(0, 1, numbered(0..100)), batch(100, codec, numbered(100..200))];
             vec![Vec::new(), batches, Vec::new(), Vec::new()]
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn null_differs_from_empty_and_sequences_must_match_offsets() {
+    fn a_wrong_sequence_or_an_unexpected_null_value_is_rejected() {
         let mut all = batch(0, 0, numbered(0..500));
         assert_eq!(fault("idempotent", &[vec![all.clone()]]), None);
         all.producer.sequence = 1;

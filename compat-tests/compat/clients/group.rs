@@ -21,7 +21,7 @@ use crate::kit::Stopwatch;
 use crate::kit::stopwatch::now_ms;
 use crate::raw::{Connection, admin, batch, frames};
 
-/// Interval between two records of the load in each partition.
+/// Interval at which the background producer (the load) writes a record to each partition.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Time limit for a member to leave. Without LeaveGroup it would stay until its session timeout of 30 s or more.
@@ -42,7 +42,7 @@ pub struct GroupScenario<'a> {
 }
 
 impl GroupScenario<'_> {
-    /// Runs the scenario with members of this client program.
+    /// Runs the scenario with members that are instances of this client program.
     ///
     /// # Errors
     /// An assignment is wrong, a record is lost or read again, or a step times out.
@@ -84,16 +84,16 @@ impl GroupScenario<'_> {
         let mut third = member("third")?;
         self.wait_for_commit(&mut connection, &ends.iter().map(|end| end + 1).collect::<Vec<_>>())?;
         third.resume()?;
-        let mut read_by_third = positions(&third.end().context("the member that came back")?)?;
+        let mut read_by_third = positions(&third.end().context("the third member")?)?;
         read_by_third.sort_unstable();
         let expected: Vec<Position> = (0..).zip(ends).collect();
-        ensure!(read_by_third == expected, "the member that came back read {read_by_third:?}, not {expected:?}");
+        ensure!(read_by_third == expected, "the third member read {read_by_third:?}, not {expected:?}");
         let twice = read_by_first.len() + read_by_second.len() - all.len();
         Ok(format!("{} records, {twice} read twice", all.len()))
     }
 
-    /// Waits until the group is stable and its members have these numbers of partitions, each partition once. An empty
-    /// list waits for an empty group.
+    /// Waits until the group is stable and its members have the `expected` numbers of partitions, with no partition
+    /// assigned twice. If `expected` is empty, waits for an empty group.
     fn wait_for_assignment(&self, connection: &mut Connection, expected: &[usize], limit: Duration) -> Result<()> {
         let since = Stopwatch::start();
         loop {
@@ -168,7 +168,7 @@ impl GroupScenario<'_> {
 
     fn ends(&self, connection: &mut Connection) -> Result<Vec<i64>> {
         let ends = admin::end_offsets(connection, self.topic, PARTITIONS)?;
-        ends.into_iter().map(|end| end.context("a partition without an end")).collect()
+        ends.into_iter().map(|end| end.context("a partition has no end offset")).collect()
     }
 }
 
@@ -181,7 +181,7 @@ fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
         let mut seen = BTreeSet::new();
         let mut counts = Vec::new();
         for member in members {
-            let lines = member.lines().context("a member")?;
+            let lines = member.lines().context("cannot read a member's output")?;
             let positions = positions(&lines)?.into_iter();
             let past = |position: &Position| ends.iter().zip(0..).any(|(end, p)| p == position.0 && position.1 >= *end);
             let beyond: BTreeSet<i32> = positions.filter(past).map(|(partition, _)| partition).collect();
@@ -192,13 +192,13 @@ fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
             return Ok(());
         }
         if since.left_of(LIMIT).is_none() {
-            bail!("after {LIMIT:?} only partitions {seen:?} are read beyond {ends:?}, by member {counts:?}");
+            bail!("after {LIMIT:?} only partitions {seen:?} were read past {ends:?}; counts per member: {counts:?}");
         }
         crate::pause::short();
     }
 }
 
-/// Parses the lines of a member: partition, offset and value. Verifies that each value encodes the same partition and
+/// Parses a member's output lines: partition, offset and value. Verifies that each value encodes the same partition and
 /// offset.
 fn positions(lines: &[String]) -> Result<Vec<Position>> {
     let position = |line: &String| {
@@ -207,7 +207,7 @@ fn positions(lines: &[String]) -> Result<Vec<Position>> {
         let position = (i32::try_from(number()?).ok()?, number()?);
         (words.next()? == value(position)).then_some(position)
     };
-    lines.iter().map(|line| position(line).with_context(|| format!("a member printed `{line}`"))).collect()
+    lines.iter().map(|line| position(line).with_context(|| format!("invalid member output `{line}`"))).collect()
 }
 
 fn value((partition, offset): Position) -> String {
@@ -249,7 +249,7 @@ impl Load {
     fn stop(&mut self) -> Result<()> {
         let Some((stopped, thread)) = self.running.take() else { return Ok(()) };
         stopped.store(true, Ordering::Relaxed);
-        thread.join().unwrap_or_else(|_| bail!("the thread panicked")).context("the load")
+        thread.join().unwrap_or_else(|_| bail!("the thread panicked")).context("the background producer failed")
     }
 }
 
@@ -266,7 +266,7 @@ fn send(connection: &mut Connection, topic: &str) -> Result<()> {
     let ends = admin::end_offsets(connection, topic, PARTITIONS)?;
     let mut batches = Vec::new();
     for (partition, end) in (0..PARTITIONS).zip(ends) {
-        let text = value((partition, end.context("a partition without an end")?));
+        let text = value((partition, end.context("a partition has no end offset")?));
         batches.push((partition, batch([text.as_bytes()], None, i64::try_from(now_ms())?)?));
     }
     let batches: Vec<(i32, &[u8])> = batches.iter().map(|(partition, bytes)| (*partition, bytes.as_slice())).collect();
@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_of_another_offset_is_rejected() {
+    fn a_value_that_does_not_match_its_offset_is_rejected() {
         let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(positions(&lines("3 17 p3-17\n0 0 p0-0")).unwrap(), [(3, 17), (0, 0)]);
         for wrong in ["3 17 p3-16", "3 17", "", "a b p3-17"] {

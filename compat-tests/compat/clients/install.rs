@@ -20,9 +20,9 @@ pub enum Program {
     Node(&'static str),
     /// A version of kafka-clients.
     Java(&'static str),
-    /// A package of the module.
+    /// A package of the Go module in `clients/go`.
     Go(&'static str),
-    /// A binary of the crate.
+    /// A binary of the crate in `clients/rust`.
     Rust(&'static str),
 }
 
@@ -143,7 +143,7 @@ fn python(here: &Path) -> Result<()> {
     run(pip, here).map(drop)
 }
 
-/// Returns the version of Python, on which wheels depend.
+/// Returns the Python version. It is part of the cache key, because wheels are built for a specific version.
 fn python_version() -> Result<String> {
     let mut python = Command::new("python3");
     python.args(["-c", "import sys; print(sys.version)"]);

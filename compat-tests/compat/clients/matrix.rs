@@ -41,7 +41,7 @@ pub fn markdown(date: &str, outcomes: &Outcomes) -> Result<String> {
             write!(out, " {cell} |")?;
         }
     }
-    ensure!(missing.is_empty(), "the page has the whole matrix or none; this run left out {}", missing.join(", "));
+    ensure!(missing.is_empty(), "the page needs the whole matrix, but this run left out {}", missing.join(", "));
     out.push_str("\n\nA dash means that the client does not support the scenario:\n\n");
     for client in CLIENTS {
         let reasons = UNSUPPORTED.iter().filter(|(name, _, _)| *name == client.name);

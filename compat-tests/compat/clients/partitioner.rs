@@ -6,11 +6,11 @@ use anyhow::{Result, bail};
 /// Default partitioner of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partitioner {
-    /// Murmur2 without its sign, modulo partitions: the Java client and most others.
+    /// Murmur2 with the sign bit cleared, modulo the partition count: the Java client and most others.
     Murmur2,
-    /// CRC-32 modulo partitions: librdkafka's `consistent_random`.
+    /// CRC-32 modulo the partition count: librdkafka's `consistent_random`.
     Crc32,
-    /// FNV-1a as a signed number, modulo partitions, without its sign: sarama.
+    /// The absolute value of the signed FNV-1a hash, modulo the partition count: sarama.
     Fnv1a,
     /// Ignores keys: one record to each partition in turn.
     RoundRobin,
@@ -27,7 +27,7 @@ impl Partitioner {
             if self == Self::RoundRobin {
                 let all: usize = found.iter().map(Vec::len).sum();
                 if keys.len() != all / count {
-                    bail!("partition {partition} has {} of {all} records: not one to each in turn", keys.len());
+                    bail!("partition {partition} has {} of {all} records, which is not round-robin", keys.len());
                 }
                 continue;
             }
@@ -35,7 +35,7 @@ impl Partitioner {
                 let expected = self.partition_of(key, count);
                 if expected != partition {
                     let key = String::from_utf8_lossy(key);
-                    bail!("{key} is in partition {partition}, by {self:?} it belongs to {expected}");
+                    bail!("{key} is in partition {partition}, but {self:?} maps it to {expected}");
                 }
             }
         }
@@ -89,7 +89,7 @@ fn murmur2(bytes: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    /// The first values are from Apache Kafka's `UtilsTest.testMurmur2`.
+    /// The Murmur2 values are from Apache Kafka's `UtilsTest.testMurmur2`.
     #[test]
     fn the_hashes_have_known_values() {
         for (text, expected) in [

@@ -1,4 +1,4 @@
-//! A running client program. Its output is read line by line, and it waits for a signal to continue.
+//! A running client program. Its output is read line by line. After printing `ready`, it waits for a line on stdin.
 
 use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Write};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::kit::process::Process;
 
-/// Time limit that covers any scenario on a busy machine. The programs themselves give up after half of it.
+/// Time limit that covers any scenario on a busy machine. The programs themselves time out sooner.
 pub const LIMIT: Duration = Duration::from_secs(90);
 
 /// A program of `clients/`. It is killed when dropped.
@@ -29,7 +29,7 @@ struct Output {
 }
 
 impl Program {
-    /// Starts the program with the arguments of the contract. `name` is the file name of its log.
+    /// Starts the program with the arguments that `clients/README.md` defines. `name` is the file name of its log.
     ///
     /// # Errors
     /// The program cannot be started.
@@ -53,8 +53,8 @@ impl Program {
         let waited = self.output.1.wait_timeout_while(lock(&self.output.0), LIMIT, waits);
         let (output, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if count(&output) < nth {
-            let reason = if output.ended { "it ended".to_owned() } else { format!("{LIMIT:?} elapsed") };
-            bail!("{reason} before it was ready; its last output:\n{}", self.last_output());
+            let reason = if output.ended { "the program ended".to_owned() } else { format!("{LIMIT:?} elapsed") };
+            bail!("{reason} before `ready` was printed; last output:\n{}", self.last_output());
         }
         Ok(())
     }
@@ -64,7 +64,7 @@ impl Program {
     /// # Errors
     /// The program has ended.
     pub fn resume(&mut self) -> Result<()> {
-        self.stdin.write_all(b"\n").with_context(|| format!("it has ended; its last output:\n{}", self.last_output()))
+        self.stdin.write_all(b"\n").with_context(|| format!("program ended; last output:\n{}", self.last_output()))
     }
 
     /// Returns the lines that the program has printed so far. The program must still be running.
@@ -74,7 +74,7 @@ impl Program {
     pub fn lines(&self) -> Result<Vec<String>> {
         let output = lock(&self.output.0);
         if output.ended {
-            bail!("it ended after {} lines; its last output:\n{}", output.lines.len(), self.last_output());
+            bail!("the program ended after {} lines; its last output:\n{}", output.lines.len(), self.last_output());
         }
         Ok(output.lines.clone())
     }
@@ -86,15 +86,15 @@ impl Program {
     pub fn end(&self) -> Result<Vec<String>> {
         match self.process.wait(LIMIT) {
             Some(status) if status.success() => {}
-            Some(status) => bail!("it ended with {status}:\n{}", self.last_output()),
-            None => bail!("it still runs after {LIMIT:?}; its last output:\n{}", self.last_output()),
+            Some(status) => bail!("the program ended with {status}:\n{}", self.last_output()),
+            None => bail!("the program is still running after {LIMIT:?}; its last output:\n{}", self.last_output()),
         }
         let ended = self.output.1.wait_while(lock(&self.output.0), |output| !output.ended);
         Ok(ended.unwrap_or_else(PoisonError::into_inner).lines.clone())
     }
 
     fn last_output(&self) -> String {
-        format!("{}\n(all of it: {})", self.process.log_tail(), self.log.display())
+        format!("{}\n(full log: {})", self.process.log_tail(), self.log.display())
     }
 }
 

@@ -20,7 +20,7 @@ const SET_ON_TOPIC: i8 = 1;
 /// Number of partitions, and `retention.ms` if it is set on the topic. `None` if the topic does not exist.
 type State = Option<(usize, Option<String>)>;
 
-/// Checks the topic each time the program is ready, and after it has ended.
+/// Checks the topic each time the program prints `ready`, and after the program has ended.
 ///
 /// # Errors
 /// The topic's state differs from what the program did.

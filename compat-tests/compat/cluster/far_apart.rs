@@ -20,7 +20,7 @@ const BYTES_PER_SECOND: u64 = 500_000;
 const LARGE: &str = "large";
 /// Pause between two Metadata requests: responses with ten thousand partitions are expensive to encode.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Time limit that covers all of the check on a busy machine.
+/// Time limit that is long enough for the whole check on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(240);
 
 pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
@@ -31,7 +31,7 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
 
     let since = Stopwatch::start();
     let active = active(&nodes)?;
-    // Creating the logs may take longer than the request timeout on a slow machine.
+    // An error is tolerated: on a slow machine, creating the logs may take longer than the request timeout.
     let result = state::create(&mut open(&nodes, active)?, LARGE, partitions);
     let created = since.elapsed();
     until(&nodes, "every node has the topic's metadata", |all| of(all, LARGE).count() == partitions as usize)
@@ -43,7 +43,7 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
 
     let since = Stopwatch::start();
     nodes.kill(active)?;
-    let survivor = nodes.ids().into_iter().find(|id| *id != active).context("one node only")?;
+    let survivor = nodes.ids().into_iter().find(|id| *id != active).context("the cluster has no other node")?;
     loop {
         let created = open(&nodes, survivor).and_then(|mut connection| state::create(&mut connection, "after", 1));
         match created {

@@ -1,5 +1,5 @@
 //! Groups while `__consumer_offsets` cannot be replicated: one follower is frozen, then the ISR is below its minimum.
-//! Reads return at once, commits fail in time, members stay in the group, and commits succeed again afterwards.
+//! Reads return at once, commits fail promptly, members stay in the group, and commits succeed again afterwards.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,9 +18,10 @@ use crate::kit::broker::Kind;
 use crate::pause;
 use crate::raw::{Connection, admin};
 
-/// `offsets.commit.timeout.ms`: shorter than a broker session timeout, so that the frozen node is still in the ISR.
+/// `offsets.commit.timeout.ms`: shorter than a broker session timeout, so that the frozen node is still in the ISR
+/// when the commit times out.
 const COMMIT_TIMEOUT: Duration = Duration::from_millis(2_000);
-/// Time limit of reads on a busy machine.
+/// Time limit for read-only group requests, generous enough for a busy machine.
 const READ_LIMIT: Duration = Duration::from_millis(500);
 /// Time limit that covers a broker session timeout, an election and a rebalance.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -69,7 +70,7 @@ impl TroubleTest<'_> {
         let took = self.failing_commit();
         self.nodes.process(frozen)?.resume();
         let took = took?;
-        ensure!(took >= COMMIT_TIMEOUT / 2 && took < COMMIT_TIMEOUT * 3, "the commit failed after {took:?}");
+        ensure!(took >= COMMIT_TIMEOUT / 2 && took < COMMIT_TIMEOUT * 3, "commit failed too soon or late: {took:?}");
         self.commit_until_success()?;
         self.all_in_sync()?;
         Ok(took)
@@ -105,10 +106,10 @@ impl TroubleTest<'_> {
                 pause::short();
             }
             slowest = slowest.max(read(&mut reading)?);
-            ensure!(slowest < READ_LIMIT, "a read took {slowest:?}");
+            ensure!(slowest < READ_LIMIT, "a read was too slow: {slowest:?}");
             self.slowest = self.slowest.max(slowest);
             let (code, took) = commit.join().map_err(|_| anyhow::anyhow!("the commit panicked"))??;
-            ensure!(code == COORDINATOR_NOT_AVAILABLE, "the commit returned error {code}");
+            ensure!(code == COORDINATOR_NOT_AVAILABLE, "the commit returned {code}, not COORDINATOR_NOT_AVAILABLE");
             Ok(took)
         })
     }
@@ -189,9 +190,9 @@ fn read(connection: &mut Connection) -> Result<Duration> {
     Ok(slowest)
 }
 
-/// Returns the name of another group in the same partition.
+/// Returns the name of another group in the same `__consumer_offsets` partition as `GROUP`.
 fn group_in_same_partition() -> Result<String> {
     let mut names = (0..10_000).map(|n| format!("neighbour-{n}"));
     let same = names.find(|name| partition_of(name, OFFSETS.1) == partition_of(GROUP, OFFSETS.1));
-    same.context("no name has this partition")
+    same.context("no candidate group name maps to the same partition")
 }

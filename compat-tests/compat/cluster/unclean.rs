@@ -1,5 +1,5 @@
 //! Unclean leader election. A partition without in-sync replicas has no leader until `unclean.leader.election.enable`
-//! is set. Then the records that only the former leader had are lost, and both brokers log that.
+//! is set. Then the records that only the former leader had are lost. The election and the truncation are logged.
 
 use std::path::Path;
 use std::time::Duration;
@@ -32,12 +32,12 @@ pub fn run(kind: Kind, dir: &Path) -> Result<String> {
     let mut nodes = Nodes::new(kind, dir, &[("unclean.leader.election.interval.ms", "500")])?;
     nodes.start(&nodes.ids())?;
     create(&mut open(&nodes, WITHOUT_REPLICA)?)?;
-    until(&nodes, WITHOUT_REPLICA, "both are in sync", |it| it.in_sync.len() == 2)?;
+    until(&nodes, WITHOUT_REPLICA, "both replicas are in sync", |it| it.in_sync.len() == 2)?;
     until_served(&nodes, AHEAD)?;
     produce(&nodes, AHEAD, &["a", "b", "c"], 0)?;
 
     nodes.kill(BEHIND)?;
-    until(&nodes, WITHOUT_REPLICA, "one is in sync", |it| it.in_sync == [AHEAD])?;
+    until(&nodes, WITHOUT_REPLICA, "only the leader is in sync", |it| it.in_sync == [AHEAD])?;
     produce(&nodes, AHEAD, &["lost", "too"], 0)?;
     nodes.kill(AHEAD)?;
     nodes.start(&[BEHIND])?;
@@ -45,7 +45,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<String> {
     let since = Stopwatch::start();
     while since.left_of(LEADERLESS_TIME).is_some() {
         let it = until(&nodes, BEHIND, "the partition exists", |_| true)?;
-        ensure!(it.leader == -1, "node {} leads without having been in sync", it.leader);
+        ensure!(it.leader == -1, "node {} became leader although it was not in the ISR", it.leader);
         produce(&nodes, BEHIND, &["never"], NOT_LEADER)?;
         pause::short();
     }
@@ -57,7 +57,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<String> {
     nodes.start(&[AHEAD])?;
     until(&nodes, BEHIND, "the replica that was ahead is in sync again", |it| it.in_sync.len() == 2)?;
     let kept = values(&nodes, BEHIND)?;
-    ensure!(kept == ["a", "b", "c", "d"], "node {BEHIND} has {kept:?}");
+    ensure!(kept == ["a", "b", "c", "d"], "node {BEHIND} has the wrong records: {kept:?}");
     nodes.kill(BEHIND)?;
     until(&nodes, WITHOUT_REPLICA, "the replica that was ahead leads", |it| it.leader == AHEAD)?;
     until_served(&nodes, AHEAD)?;

@@ -1,4 +1,4 @@
-//! A compacted log as text, from its files and from fetches, to compare the logs of two brokers.
+//! Formats a compacted log as text, so that two brokers' logs can be compared. The log is read from disk or fetched.
 
 use std::fmt::Write;
 use std::ops::RangeInclusive;
@@ -20,10 +20,10 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Time range of each cleaner pass, in milliseconds since 1970. A delete horizon is shown as the pass that set it.
 pub type Passes = Vec<RangeInclusive<i64>>;
 
-/// Waits until each of these partitions is compacted up to exactly this offset.
+/// Waits until each partition in `expected` is compacted up to exactly the given offset.
 ///
 /// # Errors
-/// The wait times out. The error has the content of the checkpoint.
+/// The wait times out. The error includes the offsets in the cleaner checkpoint.
 pub fn wait_cleaned(log_dir: &Path, expected: &[(&str, i64)]) -> Result<()> {
     let since = Stopwatch::start();
     loop {
@@ -86,7 +86,7 @@ impl LogText<'_> {
     /// # Errors
     /// The same as for [`LogText::files`], or the connection ends.
     pub fn fetched(&self, connection: &mut Connection, start: i64) -> Result<String> {
-        let (topic, partition) = self.partition.rsplit_once('-').context("no partition")?;
+        let (topic, partition) = self.partition.rsplit_once('-').context("the name should be TOPIC-PARTITION")?;
         let (mut text, mut producers) = (String::new(), Vec::new());
         for batch in reader::fetch_all(connection, topic, partition.parse()?, start, 1 << 20)? {
             self.batch(&mut text, &batch, &mut producers)?;
@@ -111,7 +111,8 @@ impl LogText<'_> {
             Some(horizon) => {
                 let at = horizon - self.delete_retention_ms;
                 let pass = self.passes.iter().position(|pass| pass.contains(&at));
-                let pass = pass.with_context(|| format!("the horizon {horizon} is in none of {:?}", self.passes))?;
+                let pass =
+                    pass.with_context(|| format!("delete horizon {horizon} fits no pass of {:?}", self.passes))?;
                 format!("horizon of pass {}", pass + 1)
             }
         };
@@ -136,7 +137,7 @@ impl LogText<'_> {
     }
 }
 
-/// Returns short printable bytes as text, and the length and a checksum of others.
+/// Returns `bytes` as text if they are short and printable. Otherwise returns their length and checksum.
 fn short(bytes: &[u8]) -> String {
     let is_plain = bytes.len() <= 40 && bytes.iter().all(u8::is_ascii_graphic);
     match is_plain {

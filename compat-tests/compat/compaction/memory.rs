@@ -1,5 +1,5 @@
-//! Compacts a log with more keys than the cleaner's map can hold: that takes several passes, and no more memory than
-//! allowed.
+//! Compacts a log with more keys than the cleaner's offset map can hold. The cleaner must make several passes and stay
+//! within a memory limit.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,7 +19,7 @@ use crate::raw::{Connection, admin, reader};
 const KEYS: u64 = 1_000_000;
 const MAP_MIB: u64 = 4;
 /// Allowed growth of resident memory: the map, and what the allocator keeps for each thread that takes part in the
-/// compaction. All keys at once would take another 24 MiB.
+/// compaction. Holding all keys at once would take another 24 MiB.
 const MAX_GROWTH_MIB: u64 = MAP_MIB + 28;
 /// Time limit. The check takes half a minute on an idle machine, and up to ten minutes on a busy one.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -51,10 +51,10 @@ pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
     passes.remove(&0);
     let growth_mib = peak.saturating_sub(before) / 1024;
     let fits = (MAP_MIB << 20) / 24 * 9 / 10;
-    ensure!(passes.len() as u64 >= KEYS / fits, "{} keys in {} passes: {passes:?}", KEYS, passes.len());
+    ensure!(passes.len() as u64 >= KEYS / fits, "too few passes for {} keys ({}): {passes:?}", KEYS, passes.len());
     ensure!(
         kind == Kind::Kafka || growth_mib <= MAX_GROWTH_MIB,
-        "{growth_mib} MiB more than before, {MAX_GROWTH_MIB} are allowed"
+        "resident memory grew by {growth_mib} MiB, but the limit is {MAX_GROWTH_MIB} MiB"
     );
     let mut keys = BTreeSet::new();
     for batch in reader::fetch_all(&mut connection, "many", 0, 0, 8 << 20)? {

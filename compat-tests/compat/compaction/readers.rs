@@ -61,7 +61,7 @@ pub fn beside(kind: Kind, dir: &Path) -> Result<String> {
         ended.filter_map(Result::err).map(|error| format!("{error:#}")).chain(load_faults(&loads)).collect::<Vec<_>>()
     });
     ensure!(faults.is_empty(), "{}", faults.join("; "));
-    ensure!(passes.len() >= PASSES, "only {} compactions", passes.len());
+    ensure!(passes.len() >= PASSES, "only {} compactions ran during the reads", passes.len());
     let records: u64 = loads.iter().map(Load::acknowledged).sum();
     Ok(format!("{} reads beside {} compactions of {records} records", reads.load(Ordering::Relaxed), passes.len()))
 }
@@ -82,7 +82,7 @@ fn read_until_stopped(
             .map(|(producer, (_, acknowledged))| (producer, acknowledged.load(Ordering::Acquire)))
             .collect();
         let end = admin::end_offsets(&mut connection, TOPIC, PARTITIONS)?;
-        let end = end.get(usize::try_from(partition)?).copied().flatten().context("not served")?;
+        let end = end.get(usize::try_from(partition)?).copied().flatten().context("the partition has no end offset")?;
         // Half of the reads start at offset 0. With small fetches, a read spans several compactions.
         let start = if rng.below(2) == 0 { 0 } else { i64::try_from(rng.below(end.unsigned_abs() + 1))? };
         let max_bytes = 1 << (8 + rng.below(10));
@@ -92,7 +92,7 @@ fn read_until_stopped(
             for (producer, acknowledged) in expected {
                 for (key, n) in keyed::expected(producer, acknowledged) {
                     let last = seen.get(&producer).and_then(|last| last.get(&key)).copied();
-                    ensure!(last >= Some(n), "key {key} of producer {producer} has {last:?}, acknowledged was {n}");
+                    ensure!(last >= Some(n), "producer {producer}, key {key}: read {last:?}, but {n} was acked");
                 }
             }
         }

@@ -39,7 +39,7 @@ pub fn compact_copies(dir: &Path, other: Kind) -> Result<(String, String)> {
     std::fs::rename(&data, &done)?;
     std::fs::rename(&copy, &data)?;
     let actual = compact(&node, other, start, first_open)?;
-    // Keeps the text for the analysis of differences.
+    // Saves the text, to help with debugging if the logs differ.
     std::fs::write(dir.join("compacted.txt"), &actual)?;
     Ok((expected, actual))
 }

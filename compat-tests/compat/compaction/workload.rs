@@ -158,8 +158,8 @@ impl Workload {
         )
     }
 
-    /// Runs the second pass: it removes the tombstones of the first one, and an empty batch whose producer has written
-    /// another one.
+    /// Runs the second pass. It removes the tombstones that the first pass kept, and an empty batch that is no longer
+    /// its producer's last.
     fn second_pass(&mut self) -> Result<()> {
         self.prevent_passes()?;
         let q = Some(Producer { id: self.idle_producer.0, epoch: self.idle_producer.1, sequence: 2 });
@@ -191,7 +191,7 @@ impl Workload {
         self.pass(&[("keys", &[("min.cleanable.dirty.ratio", "0")])], &[("keys-0", keys), ("ratio-0", ratio)])
     }
 
-    /// Prevents further passes until the next one is due.
+    /// Keeps the cleaner away from `keys` and `bulk` while the records for the next pass are written.
     fn prevent_passes(&mut self) -> Result<()> {
         for topic in ["keys", "bulk"] {
             admin::alter(&mut self.connection, topic, &[("min.cleanable.dirty.ratio", "1")])?;
@@ -230,10 +230,10 @@ impl Workload {
         let start = admin::offsets_at(&mut self.connection, topic, 1, -2)?;
         let end = admin::offsets_at(&mut self.connection, topic, 1, -1)?;
         let fetched =
-            log_text.fetched(&mut self.connection, start.first().copied().flatten().context("not served")?)?;
+            log_text.fetched(&mut self.connection, start.first().copied().flatten().context("no start offset")?)?;
         let batches: String =
             files.lines().filter(|line| line.starts_with(' ')).map(|line| format!("{line}\n")).collect();
-        ensure!(fetched == batches, "{topic}: on disk is\n{batches}\nand fetched is\n{fetched}");
+        ensure!(fetched == batches, "{topic}: the batches on disk\n{batches}\ndiffer from those fetched\n{fetched}");
         let format = "%o %T %k %S %s %h\\n";
         let args = ["-C", "-e", "-q", "-Z", "-X", "check.crcs=true", "-t", topic, "-f", format];
         let consumed = programs::kcat(&self.broker.address(), &args, b"")?.ok()?;

@@ -80,8 +80,9 @@ impl Podman {
         self.run(&["run", "--rm", "--publish", "127.0.0.1::9092", "localhost/probe", "/busybox", "true"]).map(drop)
     }
 
-    /// Builds [`IMAGE`] from a root folder, with the settings of `docker/Dockerfile`, except for `EXPOSE`: podman's API
-    /// reports such ports as if they were to be published, and Testcontainers for Node waits for that.
+    /// Builds [`IMAGE`] from a root folder, with the settings of `docker/Dockerfile`, except for `EXPOSE`. Podman's API
+    /// reports exposed ports as if they were to be published, so Testcontainers for Node would wait for host port
+    /// bindings that never appear.
     pub fn import(&self, root: &Path) -> Result<()> {
         let changes = [
             "USER appuser",

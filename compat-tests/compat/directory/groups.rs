@@ -1,5 +1,5 @@
-//! Exchanges a data directory with consumer groups: every member, state and committed offset is kept, also after
-//! compaction.
+//! Hands a data directory that contains consumer groups from one broker to the other, and back. Every member, group
+//! state and committed offset is kept, even after compaction.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -66,7 +66,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     same(&written, &state_of(harness, &broker)?, "after the first exchange")?;
     write_more(harness, &broker)?;
     let second = compacted(&broker)?;
-    ensure!(second > first, "the second compaction came to {second}, the first to {first}");
+    ensure!(second > first, "the second compaction made no progress: it reached {second}, the first {first}");
     let written = state_of(harness, &broker)?;
     let node = end(broker)?;
     read += files(&node).with_context(|| format!("files of {}", reader.name()))?;
@@ -75,7 +75,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     same(&written, &state_of(harness, &broker)?, "after the second exchange")?;
     commit(&broker, "bulk", 3)?;
     let third = compacted(&broker)?;
-    ensure!(third > second, "the third compaction came to {third}, the second to {second}");
+    ensure!(third > second, "the third compaction made no progress: it reached {third}, the second {second}");
     state_of(harness, &broker)?;
     broker.stop()?;
     Ok(format!(
@@ -112,7 +112,7 @@ fn write_more(harness: &Harness, broker: &Broker) -> Result<()> {
     commit(broker, "bulk", 2)
 }
 
-/// Runs a member of the classic protocol that reads all records, commits and leaves.
+/// Runs a member of the classic protocol that reads up to 12 records, commits and leaves.
 fn consume(broker: &Broker, group: &str) -> Result<()> {
     let args = ["-G", group, "-e", "-c", "12", "-q", "-X", "auto.offset.reset=earliest", "t"];
     programs::kcat(&broker.address(), &args, b"")?.ok().with_context(|| format!("group {group}"))?;
@@ -131,7 +131,7 @@ fn consume_848(harness: &Harness, broker: &Broker, group: &str) -> Result<()> {
     tool(harness, broker, "org.apache.kafka.tools.consumer.ConsoleConsumer", args.as_flattened())
 }
 
-/// Starts a static member and kills it: it stays in its group until its long session timeout.
+/// Starts a static member and kills it: it stays in its group until its long session expires.
 fn kill_static_member(broker: &Broker) -> Result<()> {
     let mut command = Command::new("kcat");
     command.args(["-b", &broker.address(), "-G", "killed", "-q", "-X", "group.instance.id=one"]);
@@ -146,7 +146,7 @@ fn kill_static_member(broker: &Broker) -> Result<()> {
         if &*state == "Stable" {
             break;
         }
-        ensure!(since.left_of(TIMEOUT).is_some(), "the group is {state:?}");
+        ensure!(since.left_of(TIMEOUT).is_some(), "the group did not become stable: it is {state:?}");
         member.ensure_running()?;
         pause::short();
     }
@@ -164,7 +164,7 @@ fn delete(harness: &Harness, broker: &Broker, group: &str) -> Result<()> {
     tool(harness, broker, "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", &args)
 }
 
-/// Commits all partitions of the large topic repeatedly, each time with new offsets and long metadata.
+/// Commits offsets for all partitions of the large topic repeatedly, each time with new offsets and long metadata.
 fn commit(broker: &Broker, group: &str, round: i64) -> Result<()> {
     let mut connection = Connection::open(&broker.address())?;
     for n in 0..COMMITS {

@@ -1,4 +1,5 @@
-//! Exchanges the data directories of a whole cluster: topics, records, groups and ISRs are kept, and writes continue.
+//! Hands the data directories of a whole cluster from one broker implementation to the other, and back: topics,
+//! records, groups and ISRs are kept, and writes continue.
 
 use std::time::Duration;
 
@@ -21,7 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let (writer, reader) = writer_and_reader(name);
     let clean = name.contains("SIGTERM");
-    // Two of Apache Kafka's nodes are killed in any case, see `Cluster::end`.
+    // Even a clean shutdown kills two of Apache Kafka's nodes (see `Cluster::end`), so their files never count as
+    // clean.
     let files = |kind: Kind, nodes: &[Node]| -> Result<usize> {
         let clean = clean && kind == Kind::Ottla;
         nodes
@@ -83,7 +85,7 @@ fn write_first(harness: &Harness, cluster: &mut Cluster) -> Result<()> {
         &[&load[..], &["--producer-props", "acks=all"]].concat(),
     )?;
     tool(harness, cluster, TOPICS, &["--delete", "--topic", "gone"])?;
-    // The kill bumps the leader epochs of the node's partitions, and leaves it records to catch up on.
+    // The kill bumps the leader epochs of the node's partitions, and the node has to catch up after its restart.
     cluster.kill(c)?;
     produce(cluster, "wide", &["-X", "enable.idempotence=true"], "while\none\nis\ndown\n")?;
     cluster.start_again(c)?;
@@ -142,7 +144,7 @@ fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
         if under_replicated.trim().is_empty() {
             break;
         }
-        ensure!(since.left_of(TIMEOUT).is_some(), "not in sync again: {under_replicated}");
+        ensure!(since.left_of(TIMEOUT).is_some(), "partitions are still under-replicated: {under_replicated}");
     }
     let elect = ["--election-type", "preferred", "--all-topic-partitions"];
     tool(harness, cluster, "org.apache.kafka.tools.LeaderElectionCommand", &elect)?;
@@ -171,7 +173,7 @@ fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
 
 /// Removes eligible leaders (ELR) that are no longer replicas from a line of a topic's description.
 ///
-/// Apache Kafka keeps a replica that a reassignment removed in the ELR until the partition's next change.
+/// When a reassignment removes a replica, Apache Kafka keeps it in the ELR until the partition's next change.
 fn without_former_replicas(line: &str) -> String {
     let ids = |name: &str| line.split('\t').find_map(|field| field.strip_prefix(name)).map(|it| it.trim().split(','));
     let (Some(replicas), Some(eligible)) = (ids("Replicas: "), ids("Elr: ")) else { return line.to_owned() };
@@ -189,7 +191,7 @@ fn create(harness: &Harness, cluster: &Cluster, topic: &str, options: &[&str]) -
     tool(harness, cluster, TOPICS, &[&["--create", "--topic", topic], options].concat())
 }
 
-/// Runs a member of the classic protocol that reads all records, commits and leaves.
+/// Runs a member of the classic protocol that reads up to `count` records, commits and leaves.
 fn consume(cluster: &Cluster, group: &str, count: u32) -> Result<()> {
     let args = ["-G", group, "-e", "-c", &count.to_string(), "-q", "-X", "auto.offset.reset=earliest", "wide"];
     programs::kcat(&cluster.addresses(), &args, b"")?.ok().with_context(|| format!("group {group}"))?;

@@ -1,4 +1,5 @@
-//! Exchanges a data directory with transactions: finished ones stay as they were, and the producer of an open one continues.
+//! Hands a data directory that contains transactions from one broker to the other, and back. Completed transactions
+//! stay as they were, and the producer of an open one can continue it.
 
 use std::path::Path;
 
@@ -48,7 +49,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     for row in ["group-committed: 10 error 0", "group-open: -1 error 88", "open Ongoing", "committed CompleteCommit"] {
         ensure!(written.contains(row), "{row:?} is missing in\n{written}");
     }
-    ensure!(values(&written) == ["committed-0"], "other records are committed in\n{written}");
+    ensure!(values(&written) == ["committed-0"], "only committed-0 should be committed in\n{written}");
     let node = end(broker)?;
     let mut read = files(&node).with_context(|| format!("files of {}", writer.name()))?;
 
@@ -57,7 +58,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     commit(&broker, &mut open, 0)?;
     ensure!(
         values(&state(&broker)?) == ["committed-0", "open-0", "continued-0"],
-        "after the open transaction's commit"
+        "wrong committed records after the open transaction was committed"
     );
     let mut open = write(&broker, 1)?;
     let written = state(&broker)?;
@@ -75,8 +76,8 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     Ok(format!("{} equal lines of state, {read} files read", written.lines().count()))
 }
 
-/// Writes a committed, an aborted and an open transaction, each with an offset of a group. Returns the producer of the
-/// open one.
+/// Writes a committed, an aborted and an open transaction, each of which includes an offset commit. Returns the
+/// producer of the open one.
 fn write(broker: &Broker, round: i64) -> Result<TransactionalProducer> {
     let mut connection = Connection::open(&broker.address())?;
     let mut write = |id: &str| -> Result<TransactionalProducer> {
@@ -110,7 +111,8 @@ fn write_record(connection: &mut Connection, producer: &mut TransactionalProduce
     producer.write(connection, TOPIC, &[record], options).map(drop)
 }
 
-/// Returns what clients see of the transactions: committed and all records, offsets, and the states of producers.
+/// Returns what clients see of the transactions: the records at both isolation levels, committed offsets, and the
+/// states of transactions and producers.
 fn state(broker: &Broker) -> Result<String> {
     let mut connection = Connection::open(&broker.address())?;
     admin::wait_served(&mut connection, TOPIC, 1)?;

@@ -23,7 +23,7 @@ pub fn entries() -> Vec<Entry> {
 
 fn share(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
-    let strategy = name.rsplit(' ').next().context("a strategy")?;
+    let strategy = name.rsplit(' ').next().context("the check's name should end with a strategy")?;
     harness.with_broker("groups", layout(), |target| {
         let topic = format!("kcat-{strategy}");
         admin::create(&mut Connection::open(&target.address)?, &topic, PARTITIONS)?;
@@ -36,14 +36,14 @@ fn share(harness: &Harness, name: &str) -> Result<String> {
         let both = [&first, &second];
         // Infer the assignment from the records that each member reads.
         until(
-            "both read",
+            "both members read records",
             || {
                 let (mine, other) = (first.read()?.len(), second.read()?.len());
                 written.produce(&target.address, &topic)?;
                 wait_until_read(&both, &written)?;
                 Ok(first.read()?.len() > mine && second.read()?.len() > other)
             },
-            || format!("{} from the second", second.read().map_or(0, |read| read.len())),
+            || format!("{} records read by the second member", second.read().map_or(0, |read| read.len())),
         )?;
         first.stop()?;
         written.produce(&target.address, &topic)?;
@@ -54,7 +54,7 @@ fn share(harness: &Harness, name: &str) -> Result<String> {
         wait_until_read(&[&first, &second, &third], &written)?;
         third.stop()?;
         let all: Vec<String> = [first, second, third].iter().map(Member::read).collect::<Result<Vec<_>>>()?.concat();
-        ensure!(all.len() == written.values.len(), "{} of {} were read", all.len(), written.values.len());
+        ensure!(all.len() == written.values.len(), "read {} records, but wrote {}", all.len(), written.values.len());
         Ok(format!("{} records, each once", all.len()))
     })
 }

@@ -28,13 +28,13 @@ pub struct OwnedPartitions {
 }
 
 impl OwnedPartitions {
-    /// Returns owned partitions without the counters.
+    /// Returns a value with these partitions and both counters at zero.
     pub fn only(now: &BTreeSet<i32>) -> Self {
         Self { now: now.clone(), ..Self::default() }
     }
 }
 
-/// Partition, first and last offset of records that a member read together.
+/// Partition, first and last offset of records that a member read in one poll.
 pub type ReadOffsets = (i32, i64, i64);
 
 impl Member {
@@ -115,7 +115,7 @@ impl Member {
                         let number = |field: &str| part[field].as_i64().with_context(|| format!("no {field}"));
                         let (first, last) = (number("minOffset")?, number("maxOffset")?);
                         let count = number("count")?;
-                        ensure!(count == last - first + 1, "{}: {count} records are {first} to {last}", self.name);
+                        ensure!(count == last - first + 1, "{}: offsets {first}-{last} had {count} records", self.name);
                         read.push((i32::try_from(number("partition")?)?, first, last));
                     }
                 }

@@ -99,7 +99,7 @@ impl Migration<'_> {
         let request = ListGroupsRequest::default();
         let groups = self.connection.call(5, &request)?.groups;
         let seen = groups.iter().find(|group| *group.group_id == *self.topic).map(|group| group.group_type.as_str());
-        ensure!(seen.is_some_and(|seen| seen.eq_ignore_ascii_case(kind)), "{what}: {seen:?} in place of {kind}");
+        ensure!(seen.is_some_and(|seen| seen.eq_ignore_ascii_case(kind)), "{what}: group type is {seen:?}, not {kind}");
         self.write()?;
         let end = self.written;
         until(
@@ -112,7 +112,7 @@ impl Migration<'_> {
                 }
                 Ok(all.iter().all(|part| ends.get(part) == Some(&(end - 1))))
             },
-            || "less read than written".to_owned(),
+            || "records that no member has read".to_owned(),
         )
     }
 

@@ -39,7 +39,7 @@ impl OffsetMonitor {
                         let offset = now.get(partition);
                         ensure!(
                             offset >= Some(before),
-                            "partition {partition}: {before} was committed, now {offset:?}"
+                            "partition {partition}: the committed offset went back from {before} to {offset:?}"
                         );
                     }
                     *last = now;

@@ -78,7 +78,7 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
     })?;
     let empty = |group: &str| Ok(describe(&mut Connection::open(address)?, group)? == ("Empty".to_owned(), 0));
     for group in &names {
-        until(&format!("{group} is empty"), || empty(group), || "a member that left".to_owned())?;
+        until(&format!("{group} is empty"), || empty(group), || "that it is not empty".to_owned())?;
     }
     for (monitor, history) in monitors.into_iter().zip(&histories) {
         ensure!(

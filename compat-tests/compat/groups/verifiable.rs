@@ -60,7 +60,7 @@ struct GroupTest<'a> {
 impl GroupTest<'_> {
     fn member(&self, name: &'static str, instance: Option<&str>) -> Result<Member> {
         let args: &[&str] = match self.args {
-            // Members of both protocols make a group of the consumer protocol. One classic member is killed, and one of
+            // A group with members of both protocols has the type `consumer`. One classic member is killed, and one of
             // each protocol remains.
             ["both"] if ["b", "static", "static-again"].contains(&name) => &["classic"],
             ["both"] => &["consumer"],
@@ -82,7 +82,7 @@ impl GroupTest<'_> {
         let monitor = OffsetMonitor::start(self.address, self.topic)?;
         let (a, b) = (self.member("a", None)?, self.member("b", None)?);
         let s = self.member("static", Some("instance"))?;
-        wait_for_owners("three members share", &[&a, &b, &s])?;
+        wait_for_owners("three members share the partitions", &[&a, &b, &s])?;
         let c = self.member("c", None)?;
         wait_for_owners("a fourth member has its share", &[&a, &b, &s, &c])?;
         b.kill();
@@ -121,7 +121,7 @@ impl GroupTest<'_> {
             acknowledged.iter().all(|(part, offset)| ends.get(part) > Some(offset)),
             "an acknowledged record is missing"
         );
-        ensure!(i64::try_from(acknowledged.len())? <= total, "{} were acknowledged", acknowledged.len());
+        ensure!(i64::try_from(acknowledged.len())? <= total, "some of {} acked records are lost", acknowledged.len());
         let late = if in_time { "" } else { "; THE STATIC SUCCESSOR STARTED TOO LATE for its check" };
         Ok(format!("{total} records, {twice} read twice, {polls} polls of the committed offsets{late}"))
     }
@@ -131,8 +131,8 @@ impl GroupTest<'_> {
         let mut ends = BTreeMap::new();
         let mut polls = 0;
         let all = || {
-            // Commits fail during a rebalance, and the tool commits only after reading records, so new ones are
-            // produced.
+            // Commits fail during a rebalance, and the tool commits only after reading records, so keep producing
+            // records to trigger more commits.
             if polls % 200 == 0 {
                 let one = batch(std::iter::once(&b"one more"[..]), None, 1)?;
                 let all: Vec<(i32, &[u8])> = (0..PARTITIONS).map(|part| (part, one.as_slice())).collect();
@@ -179,12 +179,12 @@ pub fn check_all_read(mut read: Vec<ReadOffsets>, ends: &BTreeMap<i32, i64>) -> 
     let mut next: BTreeMap<i32, i64> = ends.keys().map(|part| (*part, 0)).collect();
     let mut twice = 0;
     for (part, first, last) in read {
-        let next = next.get_mut(&part).context("a partition that is not there")?;
+        let next = next.get_mut(&part).context("a member read from an unknown partition")?;
         ensure!(first <= *next, "no member read offsets {next} to {} of partition {part}", first - 1);
         twice += (*next).min(last + 1) - first;
         *next = (*next).max(last + 1);
     }
-    ensure!(&next == ends, "read was up to {next:?} of {ends:?}");
+    ensure!(&next == ends, "the members read up to {next:?}, but the end offsets are {ends:?}");
     Ok(twice)
 }
 

@@ -18,8 +18,8 @@ const NOT_IMPLEMENTED: &str = "specified version not supported by this message t
 /// Messages per version.
 const MESSAGES: usize = 24;
 
-/// Checks every request and response of every API that Apache Kafka advertises. The check fails for APIs that the
-/// judged broker serves; faults in other APIs are only listed.
+/// Checks every request and response of every API that Apache Kafka advertises. A fault fails the check only if the
+/// broker under test serves that API version. Other faults are just listed.
 pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);
@@ -73,7 +73,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
 fn check_message(schema: &Schema, key: ApiKey, version: i16, rng: &mut Rng) -> Result<()> {
     let value = random(schema, version, rng);
     let bytes = schema.write(&value, version)?;
-    ensure!(schema.read(&bytes, version)? == value, "the judge's own codec is wrong: {value:?}");
+    ensure!(schema.read(&bytes, version)? == value, "the test's schema-based codec does not round-trip: {value:?}");
     let (decoded, encoded) =
         round_trip(schema, key, version, &bytes).with_context(|| format!("{:?}", value.lines()))?;
     let decoded: BTreeSet<String> = decoded.iter().map(|line| plain_name(line)).collect();
@@ -81,7 +81,7 @@ fn check_message(schema: &Schema, key: ApiKey, version: i16, rng: &mut Rng) -> R
     for line in lines {
         ensure!(decoded.contains(&line), "`{line}` is not in {decoded:#?}");
     }
-    ensure!(encoded == bytes, "{:?} was written again as {:?}", Bytes::from(bytes), encoded);
+    ensure!(encoded == bytes, "{:?} was re-encoded as {:?}", Bytes::from(bytes), encoded);
     Ok(())
 }
 
@@ -110,8 +110,8 @@ fn plain_name(line: &str) -> String {
     }
 }
 
-/// Checks that the guards find the end of every field. They validate the bytes of requests from clients and of
-/// responses from other nodes before these are decoded.
+/// Checks that the guards find the end of every field. A guard validates the bytes of a client's request, or of another
+/// node's response, before the message is decoded.
 pub fn guards(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let ours = advertised(harness.judged()?)?;
@@ -134,11 +134,11 @@ pub fn guards(harness: &Harness, _: &str) -> Result<String> {
                 let what = || format!("OTTLA_SEED={seed}: {name} {version}: {bytes:?}");
                 check(&bytes).with_context(what)?;
                 if let Some((_, shorter)) = bytes.split_last() {
-                    ensure!(check(shorter).is_err(), "a truncated message passes, {}", what());
+                    ensure!(check(shorter).is_err(), "the guard accepts a truncated message, {}", what());
                 }
                 ensure!(
                     check(&[&bytes[..], &[0]].concat()).is_ok(),
-                    "a message with an additional byte does not pass, {}",
+                    "the guard rejects a message with a trailing byte, {}",
                     what()
                 );
             }

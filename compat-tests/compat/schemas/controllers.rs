@@ -19,7 +19,7 @@ const MISSING: &[(&str, &[&str])] = &[
 
 pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
-    let ours = versions_of(&harness.judged()?.controller().context("no controller was started here")?)?;
+    let ours = versions_of(&harness.judged()?.controller().context("the harness started no controller")?)?;
     let mut faults = Vec::new();
     let mut missing = 0;
     for schema in schemas.all().filter(|it| it.role == "request" && it.on_controllers && it.versions != Versions::NONE)
@@ -31,7 +31,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
         match ours.get(&key) {
             None if is_listed => {}
             None => faults.push(format!("{name} {theirs:?} is not served")),
-            Some(_) if is_listed => faults.push(format!("{name} is served, and listed as missing")),
+            Some(_) if is_listed => faults.push(format!("{name} is served, but listed as missing")),
             // Old versions may be missing: no release of Apache Kafka with KRaft controllers uses them.
             Some((low, high)) if *low >= theirs.min && *high == theirs.max => {}
             Some((low, high)) => faults.push(format!("{name} is served in {low}-{high}, Apache Kafka has {theirs:?}")),

@@ -9,7 +9,7 @@ use crate::compat::page;
 use crate::kit::jars;
 use crate::schema::{Schemas, Versions as Range};
 
-/// Returns one row per API of brokers.
+/// Returns one row for each API that Kafka's brokers serve.
 ///
 /// # Errors
 /// An API has no schema.

@@ -59,10 +59,11 @@ const VOLATILE: &[(&str, &str)] = &[
     (r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}", "UUID"),
 ];
 
-/// Differences in the tables of groups: member ids made by clients, and padding, which depends on ids and ports.
+/// Expected differences in the output of group commands: client-generated member ids, and padding, which depends on ids
+/// and ports.
 const GROUP_DIFFERENCES: &[(&str, &str)] = &[(r"(?m)(^| )[A-Za-z0-9_-]{22}( |$)", "${1}UUID${2}"), (r" +", " ")];
 
-/// Differences in the tables of transactions: durations, and padding.
+/// Expected differences in the output of transaction commands: durations, and padding.
 const TRANSACTION_DIFFERENCES: &[(&str, &str)] = &[(r" +", " "), (r"([a-z] \t\d+ \tTIME \t)\d+", "${1}DURATION")];
 
 /// Differences between clusters: the active controller, its log end offset, the order of the ISR, and padding.
@@ -142,7 +143,7 @@ impl<'a> ScriptRunner<'a> {
         let line = self.target.log_dir_prefix().map_or(line.clone(), |data| line.replace("{data}", &data));
         let line = self.cluster().map_or(line.clone(), |it| line.replace("{controllers}", &it.controllers()));
         let (tool, rest) = line.split_once(' ').unwrap_or((&line, ""));
-        let name_and_rest = || rest.split_once(' ').with_context(|| format!("{tool} NAME ..."));
+        let name_and_rest = || rest.split_once(' ').with_context(|| format!("usage: {tool} NAME ..."));
         let silent = Output { status: 0, stdout: String::new(), stderr: String::new() };
         match tool {
             "file" => {
@@ -165,7 +166,7 @@ impl<'a> ScriptRunner<'a> {
             }
             "ended" => {
                 let member = self.members().remove(rest).with_context(|| format!("no member {rest}"))?;
-                member.recv_timeout(TIMEOUT).context("the consumer does not end")
+                member.recv_timeout(TIMEOUT).context("the consumer did not exit in time")
             }
             "await" => {
                 let (pattern, command) = name_and_rest()?;
@@ -177,7 +178,7 @@ impl<'a> ScriptRunner<'a> {
                         return Ok(output);
                     }
                     if since.left_of(TIMEOUT).is_none() {
-                        bail!("the output is still\n{}{}", output.stdout, output.stderr);
+                        bail!("the output still does not match the pattern:\n{}{}", output.stdout, output.stderr);
                     }
                 }
             }
@@ -188,14 +189,15 @@ impl<'a> ScriptRunner<'a> {
             "produce" => self.produce(rest),
             "transaction" => self.write_transaction(rest).map(|()| silent),
             "kill" | "stop" | "start" => {
-                let mut cluster = self.cluster().with_context(|| format!("{tool} is for clusters"))?;
+                let mut cluster = self.cluster().with_context(|| format!("`{tool}` needs a cluster"))?;
                 let id = rest.parse()?;
                 match tool {
                     "kill" => cluster.kill(id)?,
                     "stop" => cluster.stop(id)?,
                     _ => cluster.start_again(id)?,
                 }
-                // Waits for all running nodes, so that no request needs a broker that is being fenced.
+                // Waits for the metadata to reflect the change, so that no request goes to a broker that is being
+                // fenced.
                 cluster.wait_for_brokers()?;
                 Ok(silent)
             }
@@ -224,7 +226,7 @@ impl<'a> ScriptRunner<'a> {
         let [topic, partition, count, codec @ ..] = words.as_slice() else { bail!("produce TOPIC PARTITION COUNT") };
         let input: String = (0..count.parse::<u32>()?).map(|n| format!("key-{n}\tvalue-{n}\n")).collect();
         let codec = codec.first().copied().unwrap_or("none");
-        // Keeps the records in one batch on a busy machine: sizes are compared.
+        // Keeps the records in one batch even on a busy machine, because scripts compare log sizes.
         let linger = ["-X", "linger.ms=300"];
         let args =
             [&["-P", "-t", topic, "-p", partition, "-K", "\t", "-H", "who=script", "-z", codec], &linger[..]].concat();
@@ -239,7 +241,7 @@ impl<'a> ScriptRunner<'a> {
     /// Writes a transaction of two records, backdated by an hour so that it can count as hanging.
     fn write_transaction(&self, words: &str) -> Result<()> {
         let words: Vec<&str> = words.split_whitespace().collect();
-        let [id, topic, end] = words.as_slice() else { bail!("transaction ID TOPIC END") };
+        let [id, topic, end] = words.as_slice() else { bail!("usage: transaction ID TOPIC END") };
         let mut connection = Connection::open(&self.target.address)?;
         let mut producer = TransactionalProducer::new(&mut connection, id)?;
         let timestamp = i64::try_from(stopwatch::now_ms())? - HOUR_MS;

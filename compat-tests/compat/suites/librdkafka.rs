@@ -1,6 +1,8 @@
-//! Runs librdkafka's own tests, from the npm package with its newest release: C and C++, built without Kerberos.
+//! Runs librdkafka's own C and C++ tests, built without Kerberos. The sources come from an npm package that bundles
+//! librdkafka's newest release.
 //!
-//! The test program runs all tests of one number together, and writes a report of their outcomes.
+//! Test names start with a number, such as `0081`. The test program runs all tests with the same number together, and
+//! writes a report of their outcomes.
 
 pub mod certificates;
 pub mod logins;
@@ -55,8 +57,8 @@ const IGNORE_LOST_CONNECTIONS: (&str, &str) =
 /// File that a test reads relative to the parent of its working directory.
 const SCHEMA: &str = "src/statistics_schema.json";
 
-/// Skip reasons of subtests that are tolerated: they depend on the configuration of the broker, on a default of the
-/// library (`sasl.mechanism` is never empty), or on the group protocol of the list, not on what the broker supports.
+/// Acceptable reasons for skipping a subtest. They depend on the configuration of the broker, on a default of the
+/// library (`sasl.mechanism` is never empty), or on the group protocol in use, not on what the broker supports.
 const NOT_SET_UP: &[&str] = &[
     "Test requires authorization to be setup",
     "Cluster is set up for SASL",
@@ -128,7 +130,8 @@ impl Suite for Librdkafka {
         Ok(states(&report)?.into_keys().filter(counts).collect())
     }
 
-    /// Returns the number of the test, because all tests of a number run together, and the kind of broker.
+    /// Returns the test's number, because tests with the same number run together. Adds a suffix if the test needs a
+    /// broker without auto topic creation.
     fn check(&self, test: &'static str) -> String {
         let number = test.split('_').next().unwrap_or(test);
         if NO_AUTO_CREATE.contains(&test) { format!("{number} {NO_AUTO_CREATE_WORD}") } else { number.to_owned() }
@@ -145,7 +148,7 @@ impl Suite for Librdkafka {
             .with("group.initial.rebalance.delay.ms", "500")
             .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .with("allow.everyone.if.no.acl.found", "true");
-        // The nodes must be super users: they need access before there is any metadata that could grant them.
+        // The nodes must be super users: they need access before any ACLs have been loaded from the metadata log.
         let layout = if self.needs_cluster() { layout.with("super.users", "User:ANONYMOUS") } else { layout };
         if LOGINS.contains(&check) {
             ("librdkafka-logins", with_scram(layout, login_port(self.name)))
@@ -173,7 +176,7 @@ impl Suite for Librdkafka {
         let program = if check_run.under_kills { program_for_kills()? } else { program()? };
         let tests = check_run.folder.join("tests");
         std::fs::create_dir_all(&tests)?;
-        let program_dir = program.parent().context("a program in no folder")?;
+        let program_dir = program.parent().context("the test program should have a parent folder")?;
         std::os::unix::fs::symlink(program_dir.join("src"), check_run.folder.join("src"))?;
         if self.needs_cluster() {
             link_java_programs(&tests)?;
@@ -221,7 +224,7 @@ fn with_scram(mut layout: Layout, port: u16) -> Layout {
 
 /// Returns the state of each test in the report.
 fn states(report: &Path) -> Result<BTreeMap<String, String>> {
-    let report: Value = serde_json::from_slice(&std::fs::read(report)?).context("its report is not JSON")?;
+    let report: Value = serde_json::from_slice(&std::fs::read(report)?).context("the test report is not JSON")?;
     let tests = report.get("tests").and_then(Value::as_object).context("a report without tests")?;
     let state = |test: &Value| test.get("state").and_then(Value::as_str).unwrap_or_default().to_owned();
     // Skips the entry of the main thread.
@@ -306,7 +309,7 @@ fn unpack(here: &Path, folder: &str) -> Result<()> {
     let mut tar = Command::new("tar");
     tar.args(["-xzf", field("filename"), &format!("package/deps/librdkafka{folder}")]);
     run(tar, here)?;
-    std::fs::remove_file(here.join(field("filename"))).context("its package cannot be removed")
+    std::fs::remove_file(here.join(field("filename"))).context("cannot remove the npm archive")
 }
 
 fn program() -> Result<PathBuf> {
@@ -338,7 +341,7 @@ fn build(name: &str, replacement: Option<(&str, &str)>) -> Result<PathBuf> {
         let source = here.join("package/deps/librdkafka");
         if let Some((from, to)) = replacement {
             let (file, text) = (source.join("tests/test.c"), std::fs::read_to_string(source.join("tests/test.c"))?);
-            ensure!(text.contains(from), "tests/test.c has changed");
+            ensure!(text.contains(from), "tests/test.c no longer contains the text to patch");
             std::fs::write(file, text.replace(from, to))?;
         }
         let mut configure = Command::new("./configure");
@@ -350,10 +353,10 @@ fn build(name: &str, replacement: Option<(&str, &str)>) -> Result<PathBuf> {
             run(make, &source)?;
         }
         std::fs::rename(source.join("tests/test-runner"), here.join("test-runner"))
-            .context("make made no test-runner")?;
+            .context("`make` did not build test-runner")?;
         std::fs::create_dir(here.join("src"))?;
         std::fs::rename(source.join(SCHEMA), here.join(SCHEMA)).context("the schema of statistics is missing")?;
-        std::fs::remove_dir_all(here.join("package")).context("its sources cannot be removed")
+        std::fs::remove_dir_all(here.join("package")).context("cannot remove librdkafka's sources")
     })?;
     Ok(dir.join("test-runner"))
 }

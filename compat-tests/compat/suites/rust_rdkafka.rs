@@ -14,7 +14,7 @@ use crate::kit::cache::{cached, run};
 
 const MANIFEST: &str = include_str!("rust_rdkafka/fetch.toml");
 
-/// Module with tests that all test files include.
+/// Helper module that every test file includes. Its own tests are left out.
 const SHARED: &str = "utils";
 
 pub struct RustRdkafka;
@@ -48,13 +48,14 @@ impl Suite for RustRdkafka {
     }
 
     fn broker(&self, _: &str) -> (&'static str, Layout) {
-        // The tests need broker id 0, three partitions by default, and no retention: their records are dated 1970.
+        // The tests need broker id 0, three partitions by default, and unlimited retention: their records are dated
+        // 1970.
         let layout = Layout { node_id: 0, ..Layout::default() }.with("log.retention.ms", "-1");
         ("rust-rdkafka", layout.with("num.partitions", "3").with("broker.rack", "RACK1"))
     }
 
     fn run(&self, check_run: &CheckRun<'_>) -> Result<BTreeMap<String, Outcome>> {
-        let (file, test) = check_run.check.split_once("::").context("FILE::TEST")?;
+        let (file, test) = check_run.check.split_once("::").context("the check is not named FILE::TEST")?;
         let mut command = Command::new(programs()?.join(file));
         command
             .args(["--exact", test, "--nocapture", "--test-threads", "1"])
@@ -94,7 +95,7 @@ fn build() -> Result<PathBuf> {
         let rdkafka = packages.iter().find(|it| it["name"] == "rdkafka").context("no package rdkafka")?;
         let manifest = Path::new(rdkafka["manifest_path"].as_str().context("no manifest")?);
         let mut copy = Command::new("cp");
-        copy.arg("-R").arg(manifest.parent().context("a manifest in no folder")?).arg("crate");
+        copy.arg("-R").arg(manifest.parent().context("the manifest has no parent directory")?).arg("crate");
         run(copy, here)?;
         let mut test = cargo(&["test", "--locked", "--no-run", "--test", "*", "--message-format", "json"]);
         // Uses its own target directory instead of one inherited from the environment or a configuration file.

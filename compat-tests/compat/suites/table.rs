@@ -12,7 +12,8 @@ use anyhow::{Context, Result, bail, ensure};
 pub enum Verdict {
     /// Passes.
     Pass,
-    /// Passes, but takes so long that it runs only with `--all`. With a reason, it is also racy.
+    /// Passes, but takes so long that it runs only with `--all`. If the line gives a reason, the test also counts as
+    /// racy.
     Long,
     /// Passes, but is flaky because of a race in the test, even against Apache Kafka. It is retried once. The reason
     /// says what was observed.
@@ -22,7 +23,7 @@ pub enum Verdict {
     NotYet,
     /// Fails or is skipped against Apache Kafka here, so it is not run. The reason describes what was observed.
     KafkaFails,
-    /// Uses no broker that is started here, so it is not run.
+    /// Does not use the broker under test, so it is not run.
     NoBroker,
 }
 
@@ -51,7 +52,7 @@ pub fn read(text: &'static str) -> Result<Vec<Row>> {
 }
 
 fn row(line: &'static str) -> Result<Row> {
-    let (verdict, rest) = line.split_once(char::is_whitespace).context("a verdict alone")?;
+    let (verdict, rest) = line.split_once(char::is_whitespace).context("nothing follows the verdict")?;
     let (seconds, rest) = rest.trim_start().split_once(char::is_whitespace).context("no test")?;
     let (test, reason) = rest.trim_start().split_once(char::is_whitespace).unwrap_or((rest.trim_start(), ""));
     let reason = reason.trim_start();
@@ -71,7 +72,7 @@ fn row(line: &'static str) -> Result<Row> {
 }
 
 impl Row {
-    /// Returns true if the test may run a second time.
+    /// Returns true if the test is retried once after a failure.
     pub fn is_racy(&self) -> bool {
         self.verdict == Verdict::Racy || (self.verdict == Verdict::Long && !self.reason.is_empty())
     }

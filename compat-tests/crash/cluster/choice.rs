@@ -30,7 +30,7 @@ pub enum Act {
 }
 
 impl Act {
-    /// Order in which the failures are injected into one cluster.
+    /// Failures that are injected in turn, unless `--act` selects one.
     pub const TURNS: [Self; 6] = [Self::Kill, Self::Term, Self::Pause, Self::Kill, Self::Torn, Self::Two];
 
     pub fn text(self) -> &'static str {

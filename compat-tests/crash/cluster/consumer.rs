@@ -1,4 +1,4 @@
-//! A consumer of one partition. It follows the leader, and verifies that each record follows the one before it.
+//! A consumer of one partition. It handles leader changes, and verifies that the records are consecutive.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const LEADER_CHECK: Duration = Duration::from_secs(2);
 /// Error codes of a leader change, which are retried.
 const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];
 
-/// Consumes until the test is over and nothing is left. Returns the checksum of the record at each offset.
+/// Consumes until the test is over and all records are read. Returns the checksum of the record at each offset.
 pub fn run(run: &TestRun, partition: i32, timeline: &Timeline) -> Vec<u32> {
     let mut metadata_client = MetadataClient::new(run, usize::try_from(partition).unwrap_or_default() + 1);
     let mut consumed = Vec::new();
@@ -122,7 +122,13 @@ mod tests {
         add_records(3, &mut consumed, &bytes(&["3:0:a", "3:1:b"])).unwrap();
         add_records(3, &mut consumed, &bytes(&["3:0:a", "3:1:b", "3:2:c"])).unwrap();
         assert_eq!(consumed.len(), 3);
-        assert!(add_records(3, &mut consumed, &bytes(&["3:0:a", "3:1:b", "3:2:c", "3:2:c"])).is_err(), "duplicated");
-        assert!(add_records(3, &mut consumed, &bytes(&["3:0:a", "3:1:b", "3:2:c", "3:4:e"])).is_err(), "one is lost");
+        assert!(
+            add_records(3, &mut consumed, &bytes(&["3:0:a", "3:1:b", "3:2:c", "3:2:c"])).is_err(),
+            "a duplicate should be detected"
+        );
+        assert!(
+            add_records(3, &mut consumed, &bytes(&["3:0:a", "3:1:b", "3:2:c", "3:4:e"])).is_err(),
+            "a gap should be detected"
+        );
     }
 }

@@ -6,7 +6,7 @@ use super::Cluster;
 use super::figures::ms;
 
 impl Cluster<'_> {
-    /// Cuts the network, waits until every client gets responses nevertheless, and restores the network.
+    /// Cuts the network, waits until every client gets responses despite the cut, and restores the network.
     pub fn cut_round(&mut self) -> Result<String> {
         let target = self.choose()?;
         let (id, is_alone) = (target.id, self.rng.below(2) == 0);

@@ -26,7 +26,7 @@ impl Figures {
     }
 }
 
-/// Formats whole milliseconds.
+/// Formats a duration as whole milliseconds.
 pub fn ms(took: Duration) -> String {
     took.as_millis().to_string()
 }

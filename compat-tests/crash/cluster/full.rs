@@ -1,5 +1,5 @@
-//! A round in which the only log directory of a node is on a full disk, so that the node exits; then there is space
-//! again.
+//! A round in which the only log directory of a node is on a full disk, so that the node exits. Then space is freed and
+//! the node is restarted.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -53,7 +53,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // The unmount is lazy, because a process may still use it.
+        // The unmount is lazy, because a process may still be using the disk.
         let _ = Command::new("umount").arg("-l").arg(&self.0).output();
     }
 }

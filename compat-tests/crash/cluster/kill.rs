@@ -42,7 +42,7 @@ impl Cluster<'_> {
         let mut summary = format!("{event}:");
         if act == Act::Term {
             summary += &format!(" ended after {} ms;", ms(ended));
-            self.figures.add("SIGTERM until it has ended", ended);
+            self.figures.add("time from SIGTERM to exit", ended);
         }
         summary += &self.measure_outage(signal, target, at)?;
         summary += &format!(" in no ISR after {} ms;", ms(removed));
@@ -60,7 +60,7 @@ impl Cluster<'_> {
             ))
     }
 
-    /// Waits until every client gets responses without this node, and it is in no ISR any more. Returns the time
+    /// Waits until every client gets responses without this node, and the node has left every ISR. Returns the time
     /// since `at`.
     pub fn wait_without(&self, id: i32, at: Duration, event: &str) -> Result<Duration> {
         self.wait_for_responses(at, event)?;
@@ -69,8 +69,8 @@ impl Cluster<'_> {
         Ok(self.run.now().saturating_sub(at))
     }
 
-    /// Measures how long clients had to wait after a node failed, separately for partitions that it led and followed.
-    /// Returns a description.
+    /// Measures how long clients had to wait after a node failed, separately for the partitions that it led and those
+    /// that it followed. Returns a description.
     pub fn measure_outage(&mut self, signal: &str, target: &Target, at: Duration) -> Result<String> {
         pause::until(Stopwatch::start(), Duration::from_millis(200 + self.rng.below(800)));
         let until = self.run.now();
@@ -80,7 +80,8 @@ impl Cluster<'_> {
             for timeline in self.timelines.iter().filter(|timeline| timeline.kind == what) {
                 let led = target.leads(timeline.topic, timeline.partition);
                 let gap = timeline.longest_gap(at, until);
-                // During a controlled shutdown, a node still responds for a while. The longest gap counts then.
+                // During a controlled shutdown, a node still responds for a while, so the outage is the longest gap
+                // between responses.
                 let took = match signal {
                     "SIGTERM" => gap,
                     _ => timeline.first_response(at).unwrap_or(gap),
@@ -110,7 +111,7 @@ impl Cluster<'_> {
     /// Waits until a node is in every ISR again. Returns the time since `from`.
     pub fn wait_back_in_sync(&self, id: i32, from: Duration) -> Result<Duration> {
         self.wait_until("the node is in every ISR again", id, |all| all.values().all(|it| it.in_sync.contains(&id)))
-            .with_context(|| format!("node {id} came back"))?;
+            .with_context(|| format!("after node {id} came back"))?;
         let back = self.run.now().saturating_sub(from);
         self.nodes.check_health()?;
         Ok(back)
@@ -146,6 +147,6 @@ impl Cluster<'_> {
         let lost: usize = whole.iter().rev().take(gone).sum();
         let lost = lost.saturating_sub(self.rng.index(50)).min(bytes.len());
         std::fs::File::options().write(true).open(&path)?.set_len((bytes.len() - lost) as u64)?;
-        Ok(format!("{lost} bytes less"))
+        Ok(format!("{lost} bytes cut off"))
     }
 }

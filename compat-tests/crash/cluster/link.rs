@@ -17,7 +17,7 @@ const CHUNK: usize = 2_000;
 /// Highest number of such chunks in flight on one connection.
 const MAX_IN_FLIGHT: usize = 1_000;
 
-/// Delay and bandwidth of a network's links. Two nodes have one link in each direction.
+/// Delay and bandwidth of a network's links. Each pair of nodes has one link in each direction.
 #[derive(Debug)]
 pub struct Links {
     delay: Duration,
@@ -66,7 +66,7 @@ impl Links {
         });
     }
 
-    /// Adds bytes to a link's queue. Returns the time at which they have left this end.
+    /// Adds bytes to a link's queue. Returns the time at which the last of them will have been sent.
     fn send(&self, direction: (i32, i32), bytes: usize) -> Duration {
         let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
         let until = busy.entry(direction).or_default();

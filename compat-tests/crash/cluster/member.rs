@@ -27,7 +27,7 @@ const RETRIABLE: [i16; 7] = [7, 14, 15, 16, 19, 20, 56];
 /// Error codes after which the member joins again.
 const REJOIN: [i16; 3] = [22, 25, 27];
 
-/// A group, and its committed offsets.
+/// The only member of a group, and the offsets that it has committed.
 #[derive(Debug)]
 pub struct Member {
     pub group: String,
@@ -38,8 +38,8 @@ pub struct Member {
     acknowledged: i64,
     /// Number of times that the member has joined.
     pub joins: u64,
-    /// True if a stale committed offset is tolerated temporarily. A new coordinator of Apache Kafka loads only records
-    /// below the high watermark that it knows, which is outdated until its followers have fetched.
+    /// True if a stale committed offset is tolerated temporarily. In Apache Kafka, a new coordinator loads only the
+    /// records below its high watermark, which lags until the followers have fetched.
     pub allows_stale_reads: bool,
 }
 
@@ -93,8 +93,8 @@ impl Member {
         let address = metadata_client.coordinator(&self.group)?;
         let mut connection = Connection::open_with_timeout(&address, TIMEOUT)?;
         if let Some(fault) = self.check_committed(&mut connection)? {
-            // A lost commit is found again on every retry, because the member does not commit before this check
-            // passes.
+            // If stale reads are tolerated, return an error so that the caller retries. This cannot hide a lost commit,
+            // because the member does not commit again until the check passes.
             ensure!(!self.allows_stale_reads, "{fault}");
             return Ok(Some(fault));
         }
@@ -211,8 +211,8 @@ mod tests {
 
     #[test]
     fn a_group_is_stored_in_the_partition_of_its_java_hash() {
-        // "group".hashCode() is 98629247. "polygenelubricants" hashes to `Integer.MIN_VALUE`, which has no absolute
-        // value.
+        // "group".hashCode() is 98629247. "polygenelubricants" hashes to `Integer.MIN_VALUE`, which has no positive
+        // counterpart in 32 bits.
         assert_eq!(partition_of("group", 50), 47);
         assert_eq!(partition_of("polygenelubricants", 50), 0);
     }

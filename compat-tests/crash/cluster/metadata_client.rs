@@ -91,7 +91,7 @@ impl<'a> MetadataClient<'a> {
         let since = Stopwatch::start();
         for partition in 0..partitions {
             while !self.is_served(topic, partition).unwrap_or(false) {
-                ensure!(since.left_of(SERVED).is_some(), "the leader of {topic}-{partition} does not respond for it");
+                ensure!(since.left_of(SERVED).is_some(), "the leader of {topic}-{partition} does not serve it in time");
                 pause::short();
             }
         }

@@ -12,8 +12,8 @@ use crate::kit::broker::Kind;
 use crate::kit::jars::Release;
 use crate::rng::Rng;
 
-/// Kills and restarts each broker once under load. Afterwards the replicas must be equal, and have every acknowledged
-/// record once.
+/// Kills and restarts each broker once under load. Afterwards the replicas must be equal, and contain every
+/// acknowledged record exactly once.
 ///
 /// # Errors
 /// A broker does not start, is not unfenced, or does not come back into the ISR; records are lost, duplicated or moved.
@@ -32,7 +32,7 @@ pub fn kill_each_broker(
         cluster.wait_in_sync().context("before the first broker is killed")?;
         for (id, kind) in ids.iter().zip(brokers) {
             let killed = cluster.kill_node(*id, Act::Kill);
-            summary.push(killed.with_context(|| format!("broker {id} is {}", kind.name()))?);
+            summary.push(killed.with_context(|| format!("in the round that kills broker {id} ({})", kind.name()))?);
         }
         Ok(())
     })?;

@@ -30,7 +30,8 @@ impl Network {
         Self { links: Some(links), ..Self::default() }
     }
 
-    /// Opens a port that forwards connections to `port` of `node`. The port exists as long as the test process.
+    /// Opens a port that forwards connections to `port` of `node`. The new port stays open until the test process
+    /// exits.
     ///
     /// # Errors
     /// No port is free.
@@ -105,7 +106,7 @@ impl Network {
         drop(waited.unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Returns the node whose process owns this end of a connection.
+    /// Returns the node whose process has connected from `port` to `proxy_port`.
     fn caller(&self, port: u16, proxy_port: u16) -> Result<i32> {
         let ends = format!("0100007F:{port:04X} 0100007F:{proxy_port:04X}");
         let table = fs::read_to_string("/proc/net/tcp")?;
@@ -147,12 +148,12 @@ mod tests {
         network.cut(2, 1);
         from.write_all(&[2]).unwrap();
         to.set_read_timeout(Some(std::time::Duration::from_millis(50))).unwrap();
-        assert!(to.read_exact(&mut byte).is_err(), "nothing arrives");
+        assert!(to.read_exact(&mut byte).is_err(), "nothing should arrive during the cut");
         network.heal();
         to.set_read_timeout(None).unwrap();
         to.read_exact(&mut byte).unwrap();
         assert_eq!(byte, [2]);
         drop(from);
-        assert_eq!(to.read(&mut byte).unwrap(), 0, "the other side is closed too");
+        assert_eq!(to.read(&mut byte).unwrap(), 0, "the other side should be closed too");
     }
 }

@@ -1,5 +1,5 @@
-//! Three brokers that can be killed, shut down, paused and restarted. Each is a controller too, or all run under a
-//! separate controller (Apache Kafka or Ottla).
+//! Three brokers that can be killed, shut down, paused and restarted. Either each is also a controller, or they share a
+//! dedicated controller (Apache Kafka or Ottla).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -142,7 +142,7 @@ impl Nodes {
         self.servers.iter().map(|server| server.id).collect()
     }
 
-    /// Returns true if a broker is of this kind.
+    /// Returns true if any broker is of this kind.
     pub fn has(&self, kind: Kind) -> bool {
         self.servers.iter().any(|server| server.kind == kind)
     }
@@ -180,7 +180,7 @@ impl Nodes {
             server.process = Some(spawn_server(server, self.network.as_deref())?);
         }
         for server in self.servers.iter().filter(|server| ids.contains(&server.id)) {
-            let process = server.process.as_ref().context("it runs")?;
+            let process = server.process.as_ref().context("the started node has no process")?;
             server.node.wait_until_ready(process).with_context(|| format!("node {}", server.id))?;
         }
         Ok(())
@@ -281,7 +281,8 @@ fn spawn_server(server: &Server, network: Option<&Network>) -> Result<Process> {
     Ok(process)
 }
 
-/// Configures three listeners. Those of brokers and controllers are advertised with the ports of the proxy network.
+/// Configures three listeners. The inter-broker and controller listeners are advertised with the ports of the proxy
+/// network.
 fn with_proxies(
     layout: Layout,
     (clients, brokers, controllers): (u16, u16, u16),

@@ -17,7 +17,7 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 use crate::rng::Rng;
 
-/// Flushes every record before it is acknowledged. Only then can a record survive a power cut of all nodes.
+/// Flushes every record before it is acknowledged. Only then is a record sure to survive a power cut of all nodes.
 const SYNCED: (&str, &str) = ("log.flush.interval.messages", "1");
 const KEY: &str = "retention.ms";
 
@@ -27,7 +27,7 @@ const KEY: &str = "retention.ms";
 /// A record or offset is lost, duplicated or moved, or a partition does not become available again.
 pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
     let is_known = plan.act.is_none_or(|act| matches!(act, Act::Power | Act::Blackout));
-    ensure!(is_known, "the act {} cuts no power", plan.act.map(Act::text).unwrap_or_default());
+    ensure!(is_known, "--act {} cannot be combined with --power", plan.act.map(Act::text).unwrap_or_default());
     let few = plan.rounds.div_ceil(5);
     if plan.act.is_none() {
         truncated::run_rounds(plan, &dir.join("truncated"), few.max(2), rng).context("with a truncated follower")?;
@@ -55,7 +55,7 @@ pub fn disks(nodes: &Nodes, rng: &mut Rng) -> Result<BTreeMap<i32, Disk>> {
     nodes.ids().into_iter().map(|id| Ok((id, Disk::new(kind, &nodes.log_dir(id)?, rng)?))).collect()
 }
 
-/// Makes the topic of the load roll small segments, because rolled segments are flushed and active ones are not.
+/// Gives the test topic small segments, so that they roll often. Rolled segments are flushed and active ones are not.
 ///
 /// # Errors
 /// The request is rejected.
@@ -64,7 +64,7 @@ pub fn roll_often(connection: &mut Connection) -> Result<()> {
 }
 
 impl Cluster<'_> {
-    /// Cuts the power of one node. In some rounds another node was restarted just before, in others the node restarts
+    /// Cuts the power of one node. Some rounds first restart a random node. In some rounds the power returns
     /// immediately.
     pub fn power_round(&mut self) -> Result<String> {
         let mut summary = String::new();
@@ -124,8 +124,8 @@ impl Cluster<'_> {
         let mut left = ids.clone();
         let mut summary = "power cut of all nodes".to_owned();
         if self.rng.below(2) == 0 {
-            // The remaining nodes may be electing a leader, or have continued without it. Then the log of the first
-            // node is shorter.
+            // The active controller loses power first. When the other nodes follow, they may be electing a leader, or
+            // may already have written records that the old controller lacks.
             left.retain(|id| *id != controller);
             self.nodes.cut_power(controller, self.disks.get(&controller).context("no disk")?)?;
             let later = Duration::from_millis(self.rng.below(1500));
@@ -143,7 +143,7 @@ impl Cluster<'_> {
             self.restore(*id)?;
             self.nodes.spawn(*id)?;
         }
-        self.wait_in_sync().context("all nodes came back")?;
+        self.wait_in_sync().context("after restarting all nodes")?;
         let back = self.run.now().saturating_sub(from);
         self.figures.add("all available after all nodes lost power", back);
         let mut connection = self.connect_except(0)?;

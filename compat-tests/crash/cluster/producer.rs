@@ -1,5 +1,5 @@
-//! An idempotent producer of one partition with acks=all. It follows the leader, and sends unacknowledged batches
-//! again in order.
+//! An idempotent producer of one partition with acks=all. It handles leader changes, and resends unacknowledged batches
+//! in order.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -49,7 +49,7 @@ fn with_leader(
 ) -> Result<()> {
     let mut connection = Connection::open_with_timeout(&metadata_client.leader(TOPIC, load.partition)?, TIMEOUT)?;
     let mut sent = VecDeque::new();
-    // A burst of batches, then a pause, because the machine is shared with the nodes.
+    // Pause after each burst of batches, to leave CPU time for the nodes on the same machine.
     loop {
         let burst = 1 + rng.index(IN_FLIGHT);
         while sent.len() < burst && (sent.len() < load.pending() || run.wants_records()) {

@@ -44,7 +44,7 @@ fn compare_logs(one: &[u8], other: &[u8]) -> Result<()> {
         match (ours.next(), theirs.next()) {
             (Some(a), Some(b)) => ensure!(
                 a.bytes == b.bytes,
-                "at offset {} there are {} records of epoch {}, and at {} there are {} of epoch {}",
+                "the batches differ: offset {} with {} records in epoch {}, and offset {} with {} records in epoch {}",
                 a.base,
                 a.offsets,
                 epoch(a.bytes),
@@ -54,7 +54,7 @@ fn compare_logs(one: &[u8], other: &[u8]) -> Result<()> {
             ),
             (None, None) => {
                 let whole = |bytes| split_batches(bytes).map(|batch| batch.bytes.len()).sum::<usize>();
-                ensure!(whole(one) == one.len() && whole(other) == other.len(), "a partial batch is at the end");
+                ensure!(whole(one) == one.len() && whole(other) == other.len(), "a log ends in a partial batch");
                 return Ok(());
             }
             (a, b) => {

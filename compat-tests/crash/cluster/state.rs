@@ -54,7 +54,7 @@ pub fn active_controller(connection: &mut Connection) -> Result<i32> {
     Ok(partition.filter(|it| it.error_code == 0).map_or(-1, |it| it.leader_id.0))
 }
 
-/// Creates a topic with the cluster's default configuration and replication factor. An existing topic is accepted.
+/// Creates a topic with the cluster's default configuration and replication factor. Succeeds if it already exists.
 ///
 /// # Errors
 /// The request is rejected.

@@ -37,7 +37,7 @@ impl TestRun {
         self.watch.elapsed()
     }
 
-    /// Stops the production of new records. Producers end when all are acknowledged.
+    /// Stops the production of new records. Producers stop once their pending records are acknowledged.
     pub fn no_more_records(&self) {
         self.no_more_records.store(true, Ordering::Release);
     }
@@ -56,10 +56,10 @@ impl TestRun {
         self.over.load(Ordering::Acquire)
     }
 
-    /// Repeats a consumer's attempt to read to the end of its partition until it returns true.
+    /// Calls `attempt` until it returns true, meaning that the consumer has reached the end of its partition.
     ///
     /// # Errors
-    /// An attempt fails, or the retries go on for [`TIMEOUT`] although the test is over.
+    /// An attempt fails, or the retries go on for [`TIMEOUT`] after the test is over.
     pub fn retry_until_consumed(&self, mut attempt: impl FnMut() -> Result<bool>) -> Result<()> {
         let mut since_over = None;
         while !attempt()? {
@@ -80,7 +80,7 @@ impl TestRun {
     /// Verifies that no client has added a fault.
     ///
     /// # Errors
-    /// All faults.
+    /// A client has added a fault; the error lists all faults.
     pub fn no_fault(&self) -> Result<()> {
         let faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
         if faults.is_empty() {

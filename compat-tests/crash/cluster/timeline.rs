@@ -8,7 +8,7 @@ use std::time::Duration;
 pub enum RequestKind {
     /// A batch with acks=all.
     Produce,
-    /// A group's offset commit. The partition is the one of `__consumer_offsets`.
+    /// A group's offset commit. Its timeline refers to the group's partition of `__consumer_offsets`.
     Commit,
     /// A consumer's fetch that returns records.
     Read,
@@ -57,7 +57,7 @@ impl Timeline {
         Some(first.saturating_sub(at))
     }
 
-    /// Returns the longest time without a response that began in this span, or was in progress at its start.
+    /// Returns the longest gap between responses that overlaps `from..to`. Time before `from` is not counted.
     pub fn longest_gap(&self, from: Duration, to: Duration) -> Duration {
         let (mut last, mut longest) = (from, Duration::ZERO);
         for received in self.exchanges().iter().map(|exchange| exchange.received).filter(|received| *received >= from) {
@@ -97,11 +97,11 @@ mod tests {
         assert_eq!(
             timeline.first_response(ms(100)),
             Some(ms(300)),
-            "the request with the response at 105 was sent before"
+            "the response at 105 should not count, because its request was sent before 100"
         );
         assert_eq!(timeline.first_response(ms(600)), None);
-        assert_eq!(timeline.longest_gap(ms(100), ms(420)), ms(795), "the gap began in the span and ended after it");
-        assert_eq!(timeline.longest_gap(ms(1100), ms(2000)), ms(800), "the gap has not ended");
+        assert_eq!(timeline.longest_gap(ms(100), ms(420)), ms(795), "a gap that ends after the span should count");
+        assert_eq!(timeline.longest_gap(ms(1100), ms(2000)), ms(800), "an ongoing gap should count");
         timeline.discard_before(ms(500));
         assert_eq!(timeline.first_response(ms(0)), Some(ms(1200)));
     }

@@ -34,7 +34,7 @@ const PRODUCERS: usize = 6;
 const LIMIT: Duration = Duration::from_secs(60);
 /// Topics whose replicas are compared on all nodes at the end.
 const TOPICS: &[(&str, i32)] = &[(TOPIC, PARTITIONS), ("__transaction_state", 50)];
-/// Additional configuration of the nodes: transactions that have timed out are looked for every second.
+/// Additional configuration of the nodes: coordinators check for timed-out transactions every second.
 pub const KEYS: &[(&str, &str)] = &[
     ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
     ("transaction.state.log.replication.factor", "3"),
@@ -122,7 +122,8 @@ fn views(consumer: &'static str) -> impl Iterator<Item = View> {
     (0..PARTITIONS).flat_map(move |partition| [true, false].map(|committed| View::new(consumer, partition, committed)))
 }
 
-/// Waits until the last stable offset of each partition is its end: every transaction has ended.
+/// Waits until the last stable offset of each partition reaches its high watermark, or the time is up. Records both
+/// offsets in `history`.
 fn wait_for_ends(run: &TestRun, history: &mut History) -> Result<()> {
     let (since, mut metadata_client) = (Stopwatch::start(), MetadataClient::new(run, 0));
     for partition in 0..PARTITIONS {
@@ -137,7 +138,7 @@ fn wait_for_ends(run: &TestRun, history: &mut History) -> Result<()> {
                     history.ends.insert(partition, ends);
                     break;
                 }
-                ends => ensure!(has_time, "{TOPIC}-{partition} does not return its end: {ends:?}"),
+                ends => ensure!(has_time, "cannot get the end offsets of {TOPIC}-{partition}: {ends:?}"),
             }
             pause::short();
         }

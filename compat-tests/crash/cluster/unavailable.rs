@@ -39,8 +39,8 @@ impl Cluster<'_> {
             + &format!(" back in every ISR {} ms after SIGCONT, longest response gap then {} ms", ms(back), ms(again)))
     }
 
-    /// Kills two nodes. Nothing may be acknowledged below `min.insync.replicas`, committed records stay readable, and
-    /// all clients continue after the restart.
+    /// Kills two nodes. With fewer than `min.insync.replicas` left, nothing may be acknowledged. Committed records must
+    /// stay readable, and all clients must continue after the restart.
     pub fn two_round(&mut self) -> Result<String> {
         let target = self.choose_leader()?;
         let left = target.id;
@@ -78,7 +78,7 @@ impl Cluster<'_> {
         for id in others {
             self.nodes.spawn(id)?;
         }
-        self.wait_in_sync().context("the two others came back")?;
+        self.wait_in_sync().context("after restarting the two killed nodes")?;
         let back = self.run.now().saturating_sub(from);
         self.figures.add("all available after two came back", back);
         let event = format!("SIGKILL of all but {left} ({})", target.role);

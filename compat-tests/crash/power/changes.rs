@@ -9,11 +9,11 @@ use anyhow::{Result, ensure};
 use crate::pause;
 use crate::raw::{Connection, admin};
 
-/// The altered configuration; its value is an increasing number.
+/// The topic config that is altered. Each change sets a higher value.
 const KEY: &str = "retention.ms";
-/// Lowest value. It is long enough (11 days) to expire no record of the test.
+/// Lowest value of [`KEY`]: 11 days, so that no record expires during the test.
 const FIRST: u64 = 1_000_000_000;
-/// Highest number of topics; above it, the first one is deleted.
+/// Maximum number of topics. When there are more, the first one by name is deleted.
 const MOST: usize = 6;
 
 /// Expected topics, according to the controller's responses.

@@ -51,8 +51,8 @@ impl Commits {
         self.synced = self.acknowledged;
     }
 
-    /// Compares the committed offset with the sent ones. The coordinator has just loaded it from disk, so from now on
-    /// it must be kept.
+    /// Compares the committed offset with the sent ones. The coordinator has just loaded that offset from disk, so it
+    /// must survive later power cuts.
     ///
     /// # Errors
     /// The offset was never committed, or is older than one that was on disk.

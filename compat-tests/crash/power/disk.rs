@@ -11,7 +11,7 @@ use crate::rng::Rng;
 
 /// Size of the image. The file is sparse, so only written blocks take space.
 const SIZE: u64 = 1 << 30;
-/// Time limit for the kernel to release a file system after its processes were killed.
+/// Time limit for the kernel to release a file system after the processes that used it were killed.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// A Perl script that calls `FS_IOC_SHUTDOWN` without flushing the journal, like xfstests' `godown`. The ioctl number
@@ -90,7 +90,7 @@ impl Disk {
         let (program, args) = kind.mkfs();
         run(Command::new(program).args(args).arg(disk.image()))?;
         disk.mount(rng)?;
-        // Kafka treats every directory as a partition.
+        // Remove `lost+found`, because Kafka treats every subdirectory of a log directory as a partition.
         match std::fs::remove_dir(at.join("lost+found")) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
             _ => disk.sync()?,
@@ -123,7 +123,8 @@ impl Disk {
         run(Command::new("perl").args(["-e", SHUTDOWN]).arg(&self.at)).context("FS_IOC_SHUTDOWN")
     }
 
-    /// Mounts the file system again after a power cut, which replays its journal. No process may still be using it.
+    /// Remounts the file system after a power cut. Mounting replays the journal. No process may still be using the
+    /// disk.
     ///
     /// # Errors
     /// The file system cannot be mounted.
@@ -150,7 +151,8 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // The loop device is released with the mount. The unmount is lazy, because a process may still use it.
+        // The loop device is released with the mount. The unmount is lazy, because a process may still be using the
+        // disk.
         let _ = Command::new("umount").arg("-l").arg(&self.at).output();
     }
 }
@@ -181,10 +183,10 @@ pub fn test_power_loss(kind: FileSystem, dir: &Path, rng: &mut Rng) -> Result<()
         drop(file);
         disk.cut()?;
         disk.restore(rng)?;
-        let left = std::fs::read(&synced).context("a synced file")?;
+        let left = std::fs::read(&synced).context("cannot read a synced file after the power cut")?;
         ensure!(
             left == [1; 10_000],
-            "{}: of 10000 synced bytes and 100000 others {} are left",
+            "{}: expected only the 10000 synced bytes to survive the power cut, found {} bytes",
             disk.text(),
             left.len()
         );

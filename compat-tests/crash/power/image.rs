@@ -40,7 +40,7 @@ impl Image {
     /// Compares the files that are left after a power cut with this image.
     ///
     /// # Errors
-    /// Files have changed; the error has one of each kind.
+    /// Files have changed; the error names one file of each kind.
     pub fn verify_unchanged(&self, dir: &Path) -> Result<()> {
         let Self(now) = Self::of(dir)?;
         let changed = self.0.iter().filter(|(path, was)| now.get(*path) != Some(*was));

@@ -1,5 +1,5 @@
-//! A private mount namespace for the test process. The kernel unmounts its disks and releases their loop devices
-//! however the process ends, by SIGKILL too.
+//! A private mount namespace for the test process. When the process ends, even by SIGKILL, the kernel unmounts the
+//! test's disks and releases their loop devices.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -10,10 +10,11 @@ use anyhow::{Context, Result, ensure};
 const INSIDE: &str = "OTTLA_JUDGE_MOUNTS";
 const UNSHARE: [&str; 3] = ["--mount", "--propagation", "private"];
 
-/// Restarts this program in a new mount namespace, unless it already runs in one. Returns only inside the namespace.
+/// Restarts this program in a new mount namespace, unless it already runs in one. Returns `Ok` only inside the
+/// namespace.
 ///
 /// # Errors
-/// The machine does not permit it; it requires root.
+/// The namespace cannot be created. Creating one requires root.
 pub fn enter() -> Result<()> {
     if std::env::var_os(INSIDE).is_some() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Two topics under load. One is flushed with each record. Verifies which records of both are left after a power cut.
+//! Verifies which records of two topics under load survive a power cut. One topic is flushed after every record.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,8 +16,8 @@ const PRODUCERS: usize = 3;
 
 /// Flushed with every record: each acknowledged record is on disk.
 pub const SYNCED: Workload = Workload { topic: "synced", partitions: PARTITIONS, max_batch: 20, make: raw };
-/// Flushed as by default: when a segment rolls, and during a controlled shutdown. The remaining records are a prefix
-/// of the acknowledged ones.
+/// Flushed as by default: when a segment rolls, and during a controlled shutdown. The records that survive a power cut
+/// are a prefix of the acknowledged ones.
 pub const PLAIN: Workload = Workload { topic: "plain", partitions: PARTITIONS, max_batch: 20, make: raw };
 
 /// Small segments, because most bugs show only after segments have rolled.
@@ -131,8 +131,8 @@ impl Records {
 mod tests {
     use super::*;
 
-    /// Verifies a partition with one producer. Three batches with four records are acknowledged; the first record is
-    /// known to be on disk.
+    /// Verifies a partition with one producer. Three batches with a total of four records are acknowledged; the first
+    /// record is known to be on disk.
     fn check(workload: Workload, left: &[&str]) -> Result<(u64, u64), String> {
         let load = Load::remembered(workload, 0, 5, vec![(0, 2, 0), (2, 1, 2), (3, 1, 3)]);
         let mut records = Records { loads: vec![load], ..Records::default() };
@@ -145,14 +145,14 @@ mod tests {
     #[test]
     fn a_plain_topic_may_lose_its_last_records_and_a_synced_one_none() {
         let all = ["0:0:", "0:1:", "0:2:", "0:3:", "0:4:"];
-        assert_eq!(check(PLAIN, &all[..3]), Ok((1, 3)), "the producer continues after the remaining records");
+        assert_eq!(check(PLAIN, &all[..3]), Ok((1, 3)), "the producer should resume after the surviving records");
         assert_eq!(check(PLAIN, &all), Ok((0, 5)), "an unacknowledged record may be there");
         assert_eq!(check(SYNCED, &all[..4]), Ok((0, 5)));
         assert!(check(SYNCED, &all[..3]).is_err_and(|error| error.contains("acknowledged at offset 3")));
         assert!(check(PLAIN, &all[..0]).is_err_and(|error| error.contains("was on disk")));
         assert!(
             check(PLAIN, &all[..1]).is_err_and(|error| error.contains("acknowledged at offset 1")),
-            "a partial batch"
+            "a partial batch should be detected"
         );
         assert!(check(PLAIN, &["0:0:", "0:1:", "0:3:"]).is_err_and(|error| error.contains("one is lost")));
     }

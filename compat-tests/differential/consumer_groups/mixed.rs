@@ -113,7 +113,7 @@ fn classic_member_joins(client: &mut Client) -> Result<()> {
             &DescribeGroupsRequest::default().with_groups(vec![GroupId(s(group))]),
         )?;
     }
-    // After a third member joins, both must revoke partitions.
+    // After a third member joins, the partitions must be redistributed.
     send(client, "a third member", &joins(group, "c", &[TOPIC]))?;
     client.send("must revoke partitions", 4, &lives(group, classic, generation))?;
     client.send("must join first", 5, &sync(group, classic, generation))?;
@@ -172,7 +172,7 @@ fn upgraded(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Classic groups of another protocol type are not upgraded.
+/// Classic groups whose protocol type is not `consumer` are not upgraded.
 fn other_protocol_types(client: &mut Client) -> Result<()> {
     let group = "c-connect";
     let odd = |member: &str| {
@@ -188,8 +188,8 @@ fn other_protocol_types(client: &mut Client) -> Result<()> {
     describe(client, "a consumer group now", group)?;
     client.send("the protocol type connect again", 9, &odd(""))?;
     send(client, "leaves", &heartbeat(group, "a", -1))?;
-    // DescribeGroups is not sent here: Apache Kafka returns the last committed state, which may be older than its
-    // response to the member.
+    // DescribeGroups is not sent here: Apache Kafka returns the last committed state, which may not reflect this
+    // JoinGroup yet.
     client.send("the protocol type connect into an empty group", 9, &odd(""))?;
     Ok(())
 }

@@ -7,7 +7,7 @@ use super::{TOPIC, describe, heartbeat, joins, owns, send, send_version, until_e
 use crate::differential::client::Client;
 use crate::differential::requests::{name, s, topic};
 
-/// Expressions that are invalid in RE2/J, or valid only there. Nested repetition counts are left out: Apache Kafka runs
+/// Edge cases of RE2/J's syntax, both valid and invalid. Large nested repetition counts are left out: Apache Kafka runs
 /// out of memory on them.
 const EXPRESSIONS: &[&str] = &[
     "[",
@@ -126,7 +126,7 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     // The expression matches one topic only: the order in which an assignor handles several topics depends on their
     // ids.
     let pattern = "consume[df]";
-    // Version 0 does not have the field.
+    // ConsumerGroupHeartbeat v0 has no `SubscribedTopicRegex` field.
     send_version(client, "by a pattern, in version 0", 0, &by(joins(group, "a", &[]), pattern))?;
     send(client, "by a pattern", &by(joins(group, "a", &[]), pattern))?;
     until_epoch(client, group, 2)?;
@@ -135,7 +135,7 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     send(client, "another, by the same pattern", &by(joins(group, "b", &[]), pattern))?;
     send(client, "a third member, by topic name", &joins(group, "c", &[TOPIC]))?;
     describe(client, "a pattern and a name", group)?;
-    // Another expression within ten seconds is not resolved immediately.
+    // A new expression is not resolved until ten seconds after the last resolution.
     send(client, "by another pattern, too soon", &by(joins(group, "d", &[]), "consumed"))?;
     send(client, "still no partitions", &heartbeat(group, "d", 4))?;
     describe(client, "two patterns, one unknown", group)?;
@@ -152,7 +152,7 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     }
     describe(client, "nobody", group)?;
 
-    // A topic that is created later is matched, ten seconds after the last resolution at the earliest.
+    // A topic that is created later is matched too, but no sooner than ten seconds after the last resolution.
     let group = "c-pattern-later";
     send(client, "a pattern that matches nothing", &by(joins(group, "a", &[]), "later-.*"))?;
     send(client, "nothing", &heartbeat(group, "a", 1))?;

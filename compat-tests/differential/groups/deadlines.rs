@@ -48,13 +48,17 @@ fn synced(group: &str, member: &str, generation: i32, assignments: &[&str]) -> S
     with_protocol(sync(group, member, generation, assignments), "consumer", "range")
 }
 
-/// Creates a stable group with one member. The member joins with version 3, which takes a single request: the empty
-/// group could be deleted between two requests. Returns the member id.
+/// Creates a stable group with one member. The member uses JoinGroup v3, which takes a single request. Later versions
+/// take two, and the empty group could be deleted between them. Returns the member id.
 fn stable_group_of_one(client: &mut Client, group: &str, session: i32, rebalance: i32) -> Result<String> {
     let joined = client.call(3, &within(group, "", session, rebalance))?;
     let member = joined.member_id.to_string();
     let error_code = client.call(5, &synced(group, &member, 1, &[&member]))?.error_code;
-    ensure!((joined.error_code, error_code) == (0, 0), "{group}: {}, then {error_code}", joined.error_code);
+    ensure!(
+        (joined.error_code, error_code) == (0, 0),
+        "{group}: JoinGroup returned error {}, SyncGroup returned error {error_code}",
+        joined.error_code
+    );
     Ok(member)
 }
 
@@ -110,8 +114,8 @@ fn one_silent_member(client: &mut Client) -> Result<()> {
 
 /// A member sends heartbeats, but does not rejoin in a rebalance.
 fn missed_rebalance(client: &mut Client) -> Result<()> {
-    // The requests below must be done before the rebalance timeout expires again: the second member sends no assignment
-    // either.
+    // The requests below must finish before the rebalance timeout expires a second time. That would remove the second
+    // member too, since it never sends SyncGroup.
     let group = "late";
     let first = &stable_group_of_one(client, group, 30_000, 3_000)?;
     let second = client.call(9, &within(group, "", 30_000, 3_000))?.member_id;
@@ -138,12 +142,12 @@ fn leader_without_assignments(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// A member id that was given out and not used.
+/// A pending member expires because it does not rejoin with the member id that it was given.
 fn unused_member_id(client: &mut Client) -> Result<()> {
     let group = "pending";
     let Some(given) = client.send("gets a member id", 9, &within(group, "", 100, 1_000))? else { return Ok(()) };
-    // Wait for the member id to expire, using a second group as a timer: its session expires later, and a group without
-    // offsets is deleted with its last member.
+    // Wait for the member id to expire, using a second group as a timer: the session of that group's member expires
+    // later, and a group without offsets is deleted with its last member.
     stable_group_of_one(client, "barrier", 2_000, 2_000)?;
     wait_for(client, "barrier", "Dead")?;
     client.send("the member id has expired", 9, &within(group, &given.member_id, 100, 1_000))?;
@@ -171,7 +175,7 @@ fn max_size(client: &mut Client) -> Result<()> {
     client.send("a fourth member gets an id", 9, &within(group, "", 30_000, 30_000))?;
     let third = third.member_id.to_string();
     let waiting = client.begin(9, &within(group, &third, 30_000, 30_000))?;
-    wait(client, "the third", |client| {
+    wait(client, "the third member to join", |client| {
         let request = kafka_protocol::messages::DescribeGroupsRequest::default()
             .with_groups(vec![kafka_protocol::messages::GroupId(s(group))]);
         Ok(client.call(5, &request)?.groups.iter().all(|group| group.members.len() == 2))

@@ -1,4 +1,4 @@
-//! Builds requests of members and administrators of classic groups.
+//! Builds the requests that members and admin clients send for classic groups.
 
 use anyhow::{Result, bail};
 use bytes::Bytes;
@@ -18,7 +18,8 @@ use super::super::requests::{name, s};
 use crate::kit::Stopwatch;
 
 pub const TOPIC: &str = "grouped";
-/// A subscription to [`TOPIC`] in version 0. Apache Kafka's coordinator fails on a malformed one and never responds.
+/// A `ConsumerProtocolSubscription` v0 for [`TOPIC`]. Apache Kafka's coordinator fails on a malformed one and never
+/// responds.
 pub const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x07grouped\xff\xff\xff\xff";
 
 /// Waits until `__consumer_offsets` exists and the partitions of these groups are loaded.
@@ -151,13 +152,13 @@ pub fn wait_seconds(
     Ok(())
 }
 
-/// Waits until a group is in a state.
+/// Waits until a group is in the given state.
 ///
 /// # Errors
 /// The group is not in that state in time.
 pub fn wait_for(client: &mut Client, group: &str, state: &str) -> Result<()> {
     let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(s(group))]);
-    wait(client, &format!("{group} {state}"), |client| {
+    wait(client, &format!("group {group} to be {state}"), |client| {
         Ok(client.call(5, &request)?.groups.iter().all(|group| &*group.group_state == state))
     })
 }

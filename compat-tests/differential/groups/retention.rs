@@ -1,5 +1,6 @@
-//! Expiration of committed offsets (KIP-211): `offsets.retention.minutes` after the last commit in a group without
-//! members, after the group became empty otherwise, and never while a member subscribes to the topic.
+//! Expiration of committed offsets (KIP-211). `offsets.retention.minutes` counts from the last commit if the group
+//! never had members, and otherwise from when it became empty. Offsets never expire while a member subscribes to their
+//! topic.
 
 use anyhow::Result;
 use kafka_protocol::messages::OffsetFetchRequest;
@@ -29,7 +30,8 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
     client.send("before it leaves", 9, &commit("left", left, 1, &[(0, 7, "")]))?;
     client.send("without a member", 9, &commit("simple", "", -1, &[(0, 1, ""), (1, 2, "")]))?;
     client.send("without a member", 9, &commit("again", "", -1, &[(0, 1, ""), (1, 2, "")]))?;
-    // All of this takes longer than the retention. The steps are in the order in which the offsets expire.
+    // Each wait for expiration below takes about one retention period. The steps are in the order in which the offsets
+    // expire.
     wait_until_expired(client, "simple", working)?;
     describe(client, "its offsets have expired", "simple")?;
     fetch_all(client, "its offsets have expired", "simple")?;
@@ -47,7 +49,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
     Ok(client.take_steps())
 }
 
-/// Creates a stable group with one member, whose session timeout is longer than this script.
+/// Creates a stable group with one member, whose session timeout is longer than this script takes to run.
 fn stable_group_of_one(client: &mut Client, group: &str) -> Result<String> {
     let joining = join(group, "", &["range"]).with_session_timeout_ms(300_000).with_rebalance_timeout_ms(300_000);
     let member = client.call(3, &joining)?.member_id.to_string();
@@ -55,7 +57,7 @@ fn stable_group_of_one(client: &mut Client, group: &str) -> Result<String> {
     Ok(member)
 }
 
-/// Waits until the offsets of a group have expired. Meanwhile the member of the other group sends heartbeats.
+/// Waits until the offsets of a group have expired. Meanwhile the member of the group "working" sends heartbeats.
 fn wait_until_expired(client: &mut Client, group: &str, working: &str) -> Result<()> {
     wait_seconds(client, &format!("{group} has no offsets"), 120, |client| {
         client.call(4, &heartbeat("working", working, 1))?;

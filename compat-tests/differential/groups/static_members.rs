@@ -91,7 +91,7 @@ fn completing(client: &mut Client) -> Result<()> {
         response.members.sort_by_key(|member| member.group_instance_id.clone());
     })?;
     client.finish::<JoinGroupRequest>("the second", 9, waiting)?;
-    // The first member is the leader. The second one is listed twice.
+    // The first member is the leader. The LeaveGroup request deliberately lists the second member twice.
     client.send("leaves", 5, &leave(group, &[("", Some("one")), ("", Some("two")), ("", Some("two"))]))?;
     client.send("commits from outside", 9, &commit(group, "", -1, &[(0, 1, TOPIC)]))?;
     Ok(())

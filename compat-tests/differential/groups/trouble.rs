@@ -1,5 +1,5 @@
-//! Groups while their partition of `__consumer_offsets` is degraded: a follower is paused, then there are too few
-//! in-sync replicas, then both recover.
+//! Groups while their partition of `__consumer_offsets` is degraded: first a follower is paused, later there are too
+//! few in-sync replicas. The partition recovers after each fault.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
     paused.pause();
     let since = Stopwatch::start();
     while !paused.is_paused() {
-        ensure!(since.left_of(Duration::from_secs(10)).is_some(), "node {c} does not stop");
+        ensure!(since.left_of(Duration::from_secs(10)).is_some(), "node {c} did not pause in time");
         pause::short();
     }
     client.send("a follower is paused", 8, &commit("simple", "", -1, &[(0, 2, "late")]))?;
@@ -76,7 +76,7 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
     Ok(steps)
 }
 
-/// Creates a group with a member and one with offsets only. Returns the member id.
+/// Creates a group that has a member, and another group that has only offsets. Returns the member id.
 fn create_groups(client: &mut Client) -> Result<String> {
     wait_for_coordinators(client, &["simple", "stable"])?;
     let patient = join("stable", "", &["range"]).with_session_timeout_ms(600_000);

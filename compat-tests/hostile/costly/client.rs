@@ -20,7 +20,7 @@ pub struct Responses {
 }
 
 /// Sends bursts to their addresses one after the other and discards the responses, until all are complete or the time
-/// is over.
+/// limit is reached.
 pub fn run<'a>(requests: impl Iterator<Item = (&'a str, &'a Burst)>, limit: Duration) -> Responses {
     // Low priority, because the measured brokers and clients share the machine.
     let _ = rustix::process::nice(10);
@@ -70,20 +70,20 @@ fn one(
         let (mut length, mut got) = ([0; 4], 0);
         while got < length.len() {
             match stream.read(&mut length[got..]) {
-                Ok(0) => bail!("closed"),
+                Ok(0) => bail!("the broker closed the connection"),
                 Ok(read) => got += read,
                 Err(error) if is_timeout(&error) && !is_late() => (),
                 Err(error) if is_timeout(&error) => return Ok(false),
                 Err(error) => return Err(error.into()),
             }
         }
-        let mut left = usize::try_from(i32::from_be_bytes(length)).context("a negative length")?;
+        let mut left = usize::try_from(i32::from_be_bytes(length)).context("the response length is negative")?;
         *bytes += left as u64;
         while left > 0 {
             let want = left.min(discarded.len());
             // With `MSG_TRUNC`, the kernel discards the bytes without copying them.
             match rustix::net::recv(&*stream, &mut discarded[..want], RecvFlags::TRUNC) {
-                Ok((_, 0)) => bail!("closed"),
+                Ok((_, 0)) => bail!("the broker closed the connection"),
                 Ok((_, read)) => left -= read.min(left),
                 Err(error) if is_timeout(&error.into()) && !is_late() => (),
                 Err(error) if is_timeout(&error.into()) => return Ok(false),

@@ -1,22 +1,22 @@
-//! Valid requests, generated from Kafka's schemas, with a chosen length for one of their arrays.
+//! Valid requests, generated from Kafka's schemas, with a chosen length for one of their arrays (the "long array").
 
 use uuid::Uuid;
 
 use crate::raw::batch::batch;
 use crate::schema::{Field, FieldType, NUMBERED_INT, Schema, Value};
 
-/// Topic in the requests. Honest clients use one of their own.
+/// The topic that the requests name. Honest clients use one of their own.
 pub const TOPIC: &str = "costly";
-/// Group in the requests. It has members and many committed offsets.
+/// The group that the requests name. It has members and many committed offsets.
 pub const GROUP: &str = "costly";
-/// Highest number of array elements in a request, minus a few for the enclosing arrays.
+/// Maximum number of array elements in a request, minus a few for the enclosing arrays.
 const ENTRIES: usize = 250_000 - 10;
 const UNKNOWN: &str = "no-such-####";
-/// Highest length of a string in a request.
+/// Maximum length of a string in a request.
 const MAX_STRING: usize = 32_767;
 
-/// Strings outside the long array that have the highest permitted length. A handler that copies one of them for each
-/// element needs gigabytes.
+/// Selects which strings outside the long array are padded to the maximum length. A handler that copies such a string
+/// for each element needs gigabytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LongStrings {
     /// Group ids and transactional ids. The topic exists, so that the elements are processed.
@@ -35,7 +35,7 @@ impl LongStrings {
     }
 }
 
-/// Pads a string to the highest permitted length.
+/// Pads a string to the maximum length.
 pub fn padded(text: &str) -> String {
     text.to_owned() + &"x".repeat(MAX_STRING.saturating_sub(text.len()))
 }
@@ -44,7 +44,7 @@ pub fn padded(text: &str) -> String {
 #[derive(Clone, Copy, Debug)]
 pub struct Fill<'a> {
     pub version: i16,
-    /// Path of the long array (`Topics.Partitions`), and its length; 0 means the highest permitted length.
+    /// Path of the long array (`Topics.Partitions`), and its length; 0 means the maximum length.
     pub many: (&'a str, usize),
     /// True if the array's elements have different names, most of which do not exist. Otherwise all elements name the
     /// same existing entity.
@@ -142,7 +142,7 @@ impl Fill<'_> {
         if path != long && !is_around {
             return match field.nullable.has(self.version) {
                 true => Value::Null,
-                // Elements of optional arrays would make the request invalid.
+                // These arrays stay empty, because a generated element would make the request invalid.
                 false if ["Assignments", "Configs", "ForgottenTopicsData"].contains(&field.name.as_str()) => {
                     Value::Array(Vec::new())
                 }

@@ -18,10 +18,11 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
 
-/// Session timeout that exceeds every test run.
+/// Session timeout that is longer than any test run.
 pub const SESSION_MS: i32 = 1_800_000;
-/// Length of the metadata of a commit. `MEMBER_METADATA` is the length of a member's metadata and of its assignment.
+/// Length of the metadata of a committed offset.
 const COMMIT_METADATA: usize = 1000;
+/// Length of a member's metadata, and also of its assignment.
 const MEMBER_METADATA: usize = 200_000;
 const SUBSCRIPTIONS: usize = 5000;
 
@@ -30,7 +31,7 @@ const SUBSCRIPTIONS: usize = 5000;
 /// # Errors
 /// A coordinator rejects a valid request.
 pub fn prepare(nodes: &Nodes) -> Result<()> {
-    let address = nodes.running().next().context("no node runs")?.1.address();
+    let address = nodes.running().next().context("no node is running")?.1.address();
     let mut connection = coordinator(&address, GROUP)?;
     for from in (0..WIDTH).step_by(200) {
         let metadata = StrBytes::from_string("x".repeat(COMMIT_METADATA));
@@ -55,7 +56,7 @@ pub fn prepare(nodes: &Nodes) -> Result<()> {
         .with_rebalance_timeout_ms(SESSION_MS)
         .with_protocol_type(StrBytes::from_static_str("consumer"))
         .with_protocols(vec![protocol]);
-    // Version 3 is the newest in which a member joins with a single request (before KIP-394).
+    // JoinGroup v3 is the newest version in which a member joins with a single request (before KIP-394).
     let joined = connection.call(3, &request)?;
     ensure!(joined.error_code == 0, "JoinGroup returned error {}", joined.error_code);
     let assignment = SyncGroupRequestAssignment::default().with_member_id(joined.member_id.clone());

@@ -14,7 +14,7 @@ const BURST: usize = 2000;
 /// array.
 const QUICK_APIS: [i16; 11] = [0, 1, 8, 9, 11, 13, 14, 24, 28, 47, 68];
 
-/// Frames that are sent at once, and their number of responses.
+/// Frames that are sent at once, and the number of responses to expect.
 #[derive(Debug)]
 pub struct Burst {
     pub bytes: Vec<u8>,
@@ -29,7 +29,7 @@ pub struct Kind {
     key: i16,
     version: i16,
     forms: Vec<Form>,
-    /// If set, the client id has the highest permitted length too.
+    /// The strings to pad to the maximum length. If set, the client id is padded too.
     long_strings: Option<LongStrings>,
 }
 
@@ -124,7 +124,7 @@ pub fn creation(advertised: &[(i16, i16, i16)]) -> Result<Kind> {
 
 type ByHand = (&'static str, i16, Option<i16>, &'static str, usize, bool, Vec<(&'static str, Value)>);
 
-/// Returns small requests with large responses, and requests that keep memory in the broker allocated.
+/// Returns small requests with large responses, and requests that make the broker hold on to memory.
 fn by_hand(node_id: i32) -> Vec<ByHand> {
     let text = |text: &str| Value::Text(text.to_owned());
     let broker =
@@ -148,7 +148,7 @@ fn by_hand(node_id: i32) -> Vec<ByHand> {
         ("a wide topic's metadata 20,000 times", 3, None, "Topics", 20_000, false, vec![]),
         ("9,000 topics validated", 19, None, "Topics", 9000, true, vec![]),
         ("fetch sessions of 250,000 partitions", 1, None, "Topics.Partitions", 0, true, session),
-        // Version 3 is the newest in which a member joins with a single request (before KIP-394).
+        // JoinGroup v3 is the newest version in which a member joins with a single request (before KIP-394).
         ("members with 100,000 protocols", 11, Some(3), "Protocols", 100_000, true, joining),
     ]
 }

@@ -18,7 +18,7 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of partitions of the topic in the requests.
+/// Number of partitions of the topic that the expensive requests name.
 pub const WIDTH: i32 = 1000;
 
 /// The nodes. Dropping them kills them.
@@ -27,7 +27,7 @@ pub struct Nodes {
     running: BTreeMap<i32, Running>,
 }
 
-/// Leader, leader epoch and replicas of a partition.
+/// Leader, leader epoch, ISR size and preferred leader of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderState {
     pub leader: i32,
@@ -78,7 +78,7 @@ impl Nodes {
         let started = std::thread::scope(|scope| {
             let starts: Vec<_> = down.iter().map(|(id, site)| (**id, scope.spawn(|| site.start()))).collect();
             let ended = |(id, it): (i32, std::thread::ScopedJoinHandle<'_, Result<Running>>)| {
-                Ok((id, it.join().unwrap_or_else(|_| bail!("a start panicked"))?))
+                Ok((id, it.join().unwrap_or_else(|_| bail!("a thread panicked while starting a node"))?))
             };
             starts.into_iter().map(ended).collect::<Result<Vec<_>>>()
         })?;
@@ -99,9 +99,9 @@ impl Nodes {
     /// Connects to a running node.
     ///
     /// # Errors
-    /// No node runs, or it does not respond.
+    /// No node is running, or the connection fails.
     pub fn any(&self) -> Result<Connection> {
-        Connection::open(&self.running.values().next().context("no node runs")?.address())
+        Connection::open(&self.running.values().next().context("no node is running")?.address())
     }
 
     /// Returns the topic id, and the partitions according to one of the nodes.

@@ -1,4 +1,4 @@
-//! Fetches that wait forever, and an idle consumer beside them, whose fetches must wait for their full time too.
+//! Fetches that wait forever, alongside an idle consumer. The broker must not answer that consumer's fetches early.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +15,7 @@ use crate::raw::{Connection, frames};
 /// Number of fetches on one connection. A broker may stop reading until it has responded to some.
 const EACH: usize = 64;
 const CONNECTIONS: usize = 8;
-/// Highest number of responses to an idle consumer in a second. Each fetch waits for half a second.
+/// Maximum number of responses per second that an idle consumer may get. Each fetch waits for half a second.
 const MOST_FETCHES: f64 = 20.0;
 
 /// Parks fetches at the brokers, beside consumers of idle partitions. Returns the responses per second of the busiest
@@ -36,11 +36,11 @@ pub fn run(addresses: &[String], frames: &[Vec<u8>], idle_partitions: &[i32]) ->
             consumers.map(|(address, it)| scope.spawn(|| idle(address, *it, Duration::from_secs(2)))).collect();
         let ended: Vec<_> = consumers.into_iter().map(std::thread::ScopedJoinHandle::join).collect();
         over.store(true, Ordering::Relaxed);
-        ended.into_iter().try_fold(0.0, |most: f64, one| Ok(most.max(one.unwrap_or_else(|_| bail!("it panicked"))?)))
+        ended.into_iter().try_fold(0.0, |most: f64, one| Ok(most.max(one.unwrap_or_else(|_| bail!("client panic"))?)))
     })
 }
 
-/// Sends 512 copies of the frame, and keeps them waiting until the end.
+/// Sends 512 copies of the frame, and keeps the connections open until `stop` is set.
 ///
 /// # Errors
 /// The broker does not listen.

@@ -37,8 +37,8 @@ impl RequestTimer {
         polled
     }
 
-    /// Stops the timer, or hands it to the future of a delayed response so that its polls are measured too. Requests
-    /// from followers and requests without a response are not charged.
+    /// Stops the timer, or hands it to the future of a delayed response so that the future's polls are measured too.
+    /// Requests from followers and requests without a response are not charged.
     pub fn finish(timer: Option<Self>, outcome: ServeResult<FileSlice>) -> ServeResult<FileSlice> {
         let Some(mut timer) = timer else { return outcome };
         let has_response = match &outcome {

@@ -1,4 +1,4 @@
-//! The queue of events that run on a blocking thread: expensive decisions, and all events that arrive after them.
+//! The queue of events that run on a blocking thread: expensive events, and all that arrive while the queue is busy.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,7 @@ use super::shard::CoordinatorShard;
 
 /// An entry of the queue.
 pub(super) enum Job<M: CoordinatorShard> {
-    /// An event, and for a request its token and the channel for its reply.
+    /// An event. If it is a request, it comes with its token and reply channel.
     Event(M::Event, Option<(u64, oneshot::Sender<CoordinatorResult<M>>)>),
     /// Process the deadlines that are due by this time.
     Deadlines(Timestamp),

@@ -9,8 +9,9 @@
 //!
 //! When the leadership ends, the coordinator resigns in any phase, and `send()` returns NOT_COORDINATOR.
 //!
-//! Cheap decisions run on the thread that handles the request. Expensive ones run on a blocking thread, in the order of
-//! their arrival (see [`super::backlog`]), so that a large group cannot stall a network thread.
+//! A decision is the state machine's handling of one event. Cheap decisions run on the thread that handles the request.
+//! Expensive ones run on a blocking thread, in the order of their arrival (see [`super::backlog`]), so that a large
+//! group cannot stall a network thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,8 +58,7 @@ pub struct Coordinator<M: CoordinatorShard> {
     resigned: AtomicBool,
     /// Notified when the next deadline moves earlier, when the coordinator has to load again, and when it resigns.
     wakeup: Notify,
-    /// Notified when the high watermark advances. Parked on the partition only while replies wait for it: most records
-    /// are committed at once.
+    /// Notified when the high watermark advances. Parked on the partition only while there are uncommitted records.
     committed: Arc<Notify>,
 }
 
@@ -92,7 +92,7 @@ enum Phase {
 }
 
 impl<M: CoordinatorShard> Coordinator<M> {
-    /// Creates a coordinator that is not loaded, and responds COORDINATOR_LOAD_IN_PROGRESS.
+    /// Creates a coordinator that responds with COORDINATOR_LOAD_IN_PROGRESS until it is loaded.
     pub(super) fn new(runtime: Arc<Runtime<M>>, partition: Arc<Partition>, epoch: LeaderEpoch) -> Arc<Self> {
         let machine = (runtime.make)(partition.rules.load().max_message_bytes);
         let core = Core {
@@ -135,8 +135,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
     ///
     /// Records of earlier leaders above the high watermark are replayed too (`CoordinatorLoaderImpl`), so that offsets
     /// can still be fetched while the ISR is below its minimum and nothing can be committed. These records could be
-    /// lost if this leader fails, so `Machine::record_scope` determines which replies and commands wait until they are
-    /// committed.
+    /// lost if this leader fails, so `Machine::record_scope` determines which replies and commands wait until the
+    /// records are committed.
     pub(super) fn load(self: &Arc<Self>, first: impl FnOnce() -> Vec<M::Event>) -> bool {
         let begun = clock::monotonic();
         let loaded =
@@ -191,7 +191,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
     }
 
     /// Sends an event that has no reply. It is dropped while the coordinator loads: the initial events sent after
-    /// loading bring it up to date.
+    /// loading bring the state machine up to date.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
         match self.lock_if_idle(&event) {
             Ok(Some(mut core)) => self.handle_event(&mut core, event),

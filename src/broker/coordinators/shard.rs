@@ -1,4 +1,4 @@
-//! The interface between a coordinator's state machine and its driver (`CoordinatorShard`).
+//! The interface between a coordinator's state machine and the runtime that drives it (`CoordinatorShard`).
 
 use std::future::Future;
 use std::sync::Arc;
@@ -13,11 +13,12 @@ pub struct EncodedRecord<'a> {
     pub key: &'a [u8],
     /// The value; `None` for a tombstone.
     pub value: Option<&'a [u8]>,
-    /// Settings of the batch for this record, except for its compression: plain, transactional or a transaction marker.
+    /// Settings of the batch for this record: plain, transactional or a transaction marker. The writer chooses the
+    /// compression.
     pub batch: BatchSettings,
 }
 
-/// An effect of a decision, in the terms of the driver. It takes place when the records of the decision are committed.
+/// An effect of a decision, as the runtime sees it. It takes place when the records of the decision are committed.
 pub enum ShardEffect<M: CoordinatorShard> {
     /// A reply to the request with this token.
     Reply(u64, M::Reply),
@@ -50,7 +51,7 @@ pub trait CoordinatorShard:
     /// Returns the event to send when [`CoordinatorShard::next_deadline`] is reached.
     fn tick_event() -> Self::Event;
 
-    /// Translates an effect for the driver.
+    /// Translates an effect for the runtime.
     fn shard_effect(effect: Self::Effect) -> ShardEffect<Self>;
 
     /// Returns true if an effect is a reply. Replies time out; commands wait until their records are committed.

@@ -16,7 +16,7 @@ use storage::log::{Log, LogConfig, OpenOptions};
 use super::{Coordinator, CoordinatorShard, EncodedRecord, Runtime, RuntimeConfig, ShardEffect, partition_of, run};
 use crate::partition::Partition;
 
-/// Adds the numbers of requests; 0 only reads the sum. See the constants below for other requests.
+/// Each request is a number to add to the sum; 0 only reads the sum. See the constants below for other requests.
 struct Sum {
     parked: Vec<u64>,
     ticks: Option<Timestamp>,
@@ -36,7 +36,7 @@ const COMMAND: i64 = -3;
 const ADD_AND_COMMAND: i64 = -4;
 /// A request that takes 3 ms.
 const BUSY: i64 = -5;
-/// A request for the number of requests that wait for the tick.
+/// A request that counts the pending `REPLY_AT_TICK` requests.
 const COUNT_WAITING: i64 = -6;
 /// The token of events that have no reply.
 const NO_REPLY: u64 = 0;
@@ -219,10 +219,10 @@ async fn a_coordinator_serves_after_loading_and_keeps_its_state() {
 }
 
 #[tokio::test]
-async fn deadlines_wake_a_coordinator_and_its_end_fails_pending_requests() {
+async fn deadlines_wake_a_coordinator_and_resigning_fails_pending_requests() {
     let dir = tempfile::tempdir().unwrap();
     let coordinator = start(&partition(dir.path(), &[1]), runtime(&Gate::default()), false);
-    assert_eq!(send_when_loaded(&coordinator, REPLY_AT_TICK).await, Ok(0), "the reply follows at the tick");
+    assert_eq!(send_when_loaded(&coordinator, REPLY_AT_TICK).await, Ok(0), "the reply should arrive at the tick");
     let waiting = coordinator.send(REPLY_AT_TICK).unwrap();
     coordinator.resign();
     assert_eq!(waiting.result().await, Err(ErrorCode::NotCoordinator));
@@ -235,10 +235,10 @@ async fn a_failed_write_leaves_the_state_unchanged() {
     let coordinator = start(&partition, runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&coordinator, 1).await, Ok(1));
     partition.rules.store(Arc::new(Rules { max_message_bytes: 10, ..Rules::default() }));
-    assert_eq!(send(&coordinator, 5).await, Err(ErrorCode::UnknownServerError), "a batch is larger than ten bytes");
+    assert_eq!(send(&coordinator, 5).await, Err(ErrorCode::UnknownServerError), "the batch should be too large");
     partition.rules.store(Arc::new(Rules::default()));
     partition.set_isr_config(2, 30_000);
-    assert_eq!(send(&coordinator, 5).await, Err(ErrorCode::CoordinatorNotAvailable), "below the minimum ISR");
+    assert_eq!(send(&coordinator, 5).await, Err(ErrorCode::CoordinatorNotAvailable), "the ISR should be too small");
     partition.set_isr_config(1, 30_000);
     assert_eq!(send(&coordinator, 6).await, Ok(7));
 }
@@ -250,15 +250,15 @@ async fn a_write_that_is_not_replicated_times_out_and_does_not_block_reads() {
     let first = start(&partition, runtime_with(&Gate::default(), 50), false);
     assert_eq!(send_when_loaded(&first, 0).await, Ok(0));
     let written = first.send(5).unwrap();
-    assert_eq!(send(&first, 0).await, Ok(0), "reads return the committed state at once");
+    assert_eq!(send(&first, 0).await, Ok(0), "reads should return the committed state at once");
     assert_eq!(written.result().await, Err(ErrorCode::CoordinatorNotAvailable));
-    assert_eq!(send(&first, 6).await, Err(ErrorCode::CoordinatorNotAvailable), "the next write fails too");
+    assert_eq!(send(&first, 6).await, Err(ErrorCode::CoordinatorNotAvailable), "the next write should fail too");
     first.resign();
     let second = start(&partition, runtime(&Gate::default()), false);
     assert_eq!(
         send_when_loaded(&second, 0).await,
         Ok(11),
-        "records of an earlier coordinator count, replicated or not"
+        "the records of an earlier coordinator should be loaded, replicated or not"
     );
 }
 
@@ -270,7 +270,7 @@ async fn records_of_another_writer_make_a_coordinator_reload() {
     assert_eq!(send_when_loaded(&coordinator, 5).await, Ok(5));
     let stranger = start(&partition, runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&stranger, 100).await, Ok(105));
-    assert!(send(&coordinator, 1).await.is_err(), "the coordinator's state is outdated");
+    assert!(send(&coordinator, 1).await.is_err(), "a write based on outdated state should fail");
     assert_eq!(send_when_loaded(&coordinator, 1).await, Ok(106));
 }
 
@@ -295,8 +295,8 @@ async fn a_deadline_does_not_overtake_requests_that_arrived_before_it() {
     // The tick is due after 20 ms, while these requests are still being processed.
     let long: Vec<_> = (0..40).map(|_| coordinator.send(BUSY).unwrap()).collect();
     let heartbeat = coordinator.send(COUNT_WAITING).unwrap();
-    assert_eq!(heartbeat.result().await, Ok(1), "the tick was processed before a request that had arrived earlier");
-    assert_eq!(until_tick.result().await, Ok(0), "the tick follows the queued requests");
+    assert_eq!(heartbeat.result().await, Ok(1), "a request that arrived before the tick should be processed first");
+    assert_eq!(until_tick.result().await, Ok(0), "the tick should follow the queued requests");
     drop(long);
 }
 
@@ -316,13 +316,13 @@ async fn replies_and_commands_wait_for_the_commit_of_records_of_an_earlier_leade
     let partition = partition(dir.path(), &[1, 2]);
     let first = start(&partition, runtime_with(&Gate::default(), 20), false);
     assert_eq!(send_when_loaded(&first, 0).await, Ok(0));
-    assert_eq!(send(&first, ADD_AND_COMMAND).await, Err(ErrorCode::CoordinatorNotAvailable), "it is not committed");
+    assert_eq!(send(&first, ADD_AND_COMMAND).await, Err(ErrorCode::CoordinatorNotAvailable), "it should time out");
     first.resign();
     let second = start(&partition, runtime_with(&Gate::default(), 20), false);
-    assert_eq!(send_when_loaded(&second, 0).await, Ok(1), "reads do not wait: it may have been committed");
+    assert_eq!(send_when_loaded(&second, 0).await, Ok(1), "a read should see the loaded record at once");
     let error = Err(ErrorCode::CoordinatorNotAvailable);
-    assert_eq!(send(&second, COMMAND).await, error, "the reply depends on a record that may be lost");
-    assert_eq!(partition.log().end_offset(), Offset(1), "the loaded record is not committed");
+    assert_eq!(send(&second, COMMAND).await, error, "the reply should time out: the loaded record is uncommitted");
+    assert_eq!(partition.log().end_offset(), Offset(1), "the command should wait for the loaded record's commit");
     let (fetch_offset, log_start) = (Offset(1), Offset(0));
     let fetch = FollowerFetch { follower: NodeId(2), broker_epoch: BrokerEpoch(-1), fetch_offset, log_start };
     partition.on_follower_fetch(fetch, EPOCH.0).unwrap();
@@ -339,7 +339,7 @@ async fn a_coordinator_with_a_damaged_partition_does_not_serve() {
     assert_eq!((send_when_loaded(&first, 5).await, send(&first, 7).await), (Ok(5), Ok(12)));
     first.resign();
     let end = partition.log().size();
-    // One position in a record, one in a batch header: damage that a read returns, and damage that it cannot get past.
+    // Corrupt a record, which fails the CRC check, and then a batch header, which the log cannot read past.
     for position in [end - 3, end / 2 + 16] {
         let path = dir.path().join("00000000000000000000.log");
         let mut bytes = host::fs::read(&path).unwrap();
@@ -358,11 +358,11 @@ fn partitions_are_chosen_by_javas_hash() {
     assert_eq!(partition_of("", 50), PartitionIndex(0));
     assert_eq!(partition_of("a", 50), PartitionIndex(97 % 50));
     assert_eq!(partition_of("group", 50), PartitionIndex(98_629_247 % 50));
-    assert_eq!(partition_of("my-consumer", 50), PartitionIndex(23), "the absolute value of a negative hash");
+    assert_eq!(partition_of("my-consumer", 50), PartitionIndex(23), "a negative hash should be made positive");
     assert_eq!(partition_of("c-range", 4), PartitionIndex(1));
     assert_eq!(
         partition_of("polygenelubricants", 50),
         PartitionIndex(0),
-        "the hash is the smallest integer, whose absolute value counts as 0"
+        "a hash of i32::MIN should map to partition 0"
     );
 }

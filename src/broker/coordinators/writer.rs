@@ -38,7 +38,7 @@ impl Writer {
         Self { epoch, compression, encoded: BytesMut::new() }
     }
 
-    /// Appends the records of a decision: as one batch if it is atomic, else in as many batches as needed.
+    /// Appends the records of a decision: as one batch if the decision is atomic, else in as many batches as needed.
     ///
     /// # Errors
     /// The error includes the number of records appended before the failure.

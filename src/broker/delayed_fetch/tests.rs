@@ -53,12 +53,12 @@ fn a_fetch_is_woken_when_all_partitions_together_have_enough() {
     let fetch = DelayedFetch::new(FetchIsolation::HighWatermark, 2);
     cases.iter().enumerate().for_each(|(at, case)| case.fetches.park(&fetch, at));
     cases[0].append(100);
-    assert!(fetch.is_woken(), "any new records wake a fetch before its first read");
+    assert!(fetch.is_woken(), "any new records should wake a fetch before its first read");
     cases.iter().enumerate().for_each(|(at, case)| case.plan(&fetch, at, 1000));
     fetch.set_missing(400);
     cases[0].append(200);
     cases[1].append(199);
-    assert!(!fetch.is_woken(), "one byte is missing");
+    assert!(!fetch.is_woken(), "the fetch should still wait for one more byte");
     cases[1].append(100);
     assert!(fetch.is_woken());
 }
@@ -73,8 +73,8 @@ fn a_partition_counts_no_more_than_fits_into_the_response() {
     (0..10).for_each(|_| case.append(200));
     assert!(!fetch.is_woken());
     case.fetches.wake();
-    assert!(fetch.is_woken(), "changes other than appends wake the fetch");
-    // Nothing fits into the response any more, even if a single byte is missing.
+    assert!(fetch.is_woken(), "changes other than appends should wake the fetch");
+    // Nothing fits into the response any more, so the fetch is not woken although it lacks only one byte.
     case.plan(&fetch, 0, 0);
     fetch.set_missing(1);
     case.append(200);
@@ -91,9 +91,9 @@ fn records_in_a_new_segment_wake_the_fetch() {
     fetch.set_missing(10_000);
     assert!(fetch.is_woken());
     case.append(900);
-    assert!(!fetch.is_woken(), "the response has no records of the previous segment");
+    assert!(!fetch.is_woken(), "a new segment should not wake a fetch that has no records yet");
     case.append(900);
-    assert!(fetch.is_woken(), "no response has records of two segments");
+    assert!(fetch.is_woken(), "the fetch should be woken, since a response cannot span two segments");
 }
 
 #[test]
@@ -113,10 +113,10 @@ fn a_connection_cannot_use_up_the_limit() {
     let greedy: Vec<_> = (0..40).map(|_| connection()).collect();
     let mut permits: Vec<_> =
         greedy.iter().flat_map(|session| std::iter::from_fn(|| limit.acquire(session, 1000, false))).collect();
-    assert!(permits.len() > 400, "{} fetches were parked", permits.len());
+    assert!(permits.len() > 400, "only {} fetches were parked", permits.len());
     let honest = connection();
     assert!(limit.acquire(&honest, 100, false).is_some());
-    assert!(limit.acquire(&honest, 400_000, true).is_some(), "followers have their own limit");
+    assert!(limit.acquire(&honest, 400_000, true).is_some(), "followers should have their own limit");
     permits.clear();
     assert!(limit.is_empty());
     assert!(limit.acquire(&greedy[0], 100_000, false).is_some());

@@ -44,8 +44,8 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // The first fetch does not wait for records: it establishes the session, which is needed to interrupt a long
-        // poll.
+        // The first fetch after connecting or after an interruption does not wait for records. It establishes the
+        // session, which is needed to interrupt a long poll.
         let is_short = connection.is_none() || is_interrupted;
         let step = async {
             if connection.is_none() {
@@ -86,8 +86,8 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
                 idle(&leader, Some(retry_at)).await;
             }
             None => {
-                // Keeps the connection: the leader responds to the pending fetch when its session is replaced. Without
-                // a session, only closing the connection ends the fetch.
+                // The fetch was interrupted. Keep the connection: the leader responds to the pending fetch when the
+                // fetch session is replaced. Without a session, only closing the connection ends the fetch.
                 if request.session_id == 0 {
                     connection = None;
                 }
@@ -97,7 +97,7 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
     }
 }
 
-/// Waits until partitions are added, or until the uptime `wake`.
+/// Waits until partitions are added, or until the node's uptime reaches `wake`.
 async fn idle(leader: &LeaderFetcher, wake: Option<Timestamp>) {
     match wake.map(|wake| wake.ms_since(host::clock::uptime()).max(1).unsigned_abs()) {
         Some(ms) => {
@@ -112,7 +112,7 @@ async fn connect(node: &Node, leader: NodeId) -> io::Result<Connection> {
     let address = node.address_of(leader, &config.listeners.inter_broker);
     let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address of the leader"))?;
     let client_id = format!("broker-{}-fetcher-0", node.id());
-    // A fixed size turns off the kernel's autotuning, so Kafka's small default is not applied.
+    // A fixed receive buffer size turns off the kernel's autotuning, so Kafka's small default is not applied.
     let is_configured = config.settings().contains_key("replica.socket.receive.buffer.bytes");
     let receive_buffer_bytes = if is_configured { config.replication.socket_receive_buffer_bytes } else { -1 };
     Connection::connect(&host, port, &node.channel, receive_buffer_bytes, client_id, deadline(node)).await
@@ -124,8 +124,8 @@ fn deadline(node: &Node) -> Instant {
 }
 
 impl LeaderFetcher {
-    /// Handles a fetch response. Returns the partitions whose fetch offset is out of range, with their epochs: the
-    /// leader's start and end offsets have to be fetched.
+    /// Handles a fetch response. Returns the partitions whose fetch offset is out of range, with their leader epochs.
+    /// The caller must fetch the leader's start and end offsets for these partitions.
     fn handle_response(&self, node: &Node, response: FetchResponse) -> Vec<(TopicIdPartition, LeaderEpoch)> {
         let reply = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };
         if let Err(error) = self.fetcher.lock().on_response(reply) {
@@ -171,7 +171,7 @@ impl LeaderFetcher {
             (epoch, fetcher.update(key, epoch, start, |follower| follower.on_response(response, &*log, backoff))?)
         };
         if let PartitionResponse::Failed(error) = response {
-            tracing::debug!(partition = %partition.id, leader = %self.node, error = error.name(), "not fetched");
+            tracing::debug!(partition = %partition.id, leader = %self.node, error = error.name(), "the fetch failed");
         }
         match step {
             FollowerStep::Append => {

@@ -1,4 +1,4 @@
-//! Encodes the requests of a follower and reads the responses (Fetch 17, ListOffsets).
+//! Encodes the requests of a follower and reads the responses (Fetch v17, ListOffsets).
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
@@ -77,7 +77,7 @@ pub fn partition_response(data: &PartitionData) -> PartitionResponse {
     }
 }
 
-/// Returns a ListOffsets request of a replica for the earliest (`time` -2) or latest (-1) offset of a partition.
+/// Returns a follower's ListOffsets request for the earliest (`time` -2) or latest (-1) offset of a partition.
 pub fn offsets(
     node: NodeId,
     topic: &TopicName,

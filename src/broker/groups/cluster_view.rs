@@ -6,8 +6,8 @@ use config::NodeConfig;
 use groups::{ClusterView, GroupConfig, Topic};
 use metadata::{ConfigResource, Delta, Image, ResourceType};
 
-/// Returns the view for `image` at `offset` and the node's configuration, or `None` if nothing has changed. Without a
-/// delta everything is compared.
+/// Builds the view from the node's configuration and from `image`, whose metadata offset is `offset`. Returns `None` if
+/// nothing has changed. Without a `delta`, all topics and group configurations are read again.
 pub fn update(
     before: &ClusterView,
     node: &NodeConfig,

@@ -19,7 +19,7 @@ use crate::replication_tests::{node, send, start};
 const TOPIC: &str = "created-twice";
 const GROUP: &str = "g";
 
-/// Creates the topic, and the offsets topic with one partition.
+/// Creates the test topic and the offsets topic, each with one partition.
 async fn create_topics(address: SocketAddr) {
     for name in [TOPIC, groups::Groups::TOPIC] {
         let topic = CreatableTopic::default().with_name(StrBytes::from_static_str(name).into());
@@ -29,7 +29,7 @@ async fn create_topics(address: SocketAddr) {
     }
 }
 
-/// Sends a request to the coordinator of the group, once it has loaded.
+/// Sends a request to the group's coordinator, retrying until the coordinator has loaded.
 async fn ask(node: &Arc<Node>, request: Request) -> Result<Response, ErrorCode> {
     loop {
         let reply = match node.send_to_group(GROUP, request.clone()) {
@@ -61,12 +61,12 @@ async fn committed(node: &Arc<Node>) -> i64 {
     let fetch = OffsetFetch { group, member: None, member_epoch: -1, topics, require_stable: false };
     match ask(node, Request::OffsetFetch(fetch)).await {
         Ok(Response::OffsetFetch(Ok(fetched))) => fetched[0].partitions[0].offset.0,
-        other => panic!("{other:?}"),
+        other => panic!("unexpected OffsetFetch result: {other:?}"),
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn offsets_of_a_topic_that_is_deleted_while_the_coordinator_loads_are_deleted() {
+async fn deleting_a_topic_while_the_coordinator_loads_deletes_the_committed_offsets() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[]).await;
     let (node, address) = (node(&running).clone(), running.addresses()[0]);
@@ -78,12 +78,12 @@ async fn offsets_of_a_topic_that_is_deleted_while_the_coordinator_loads_are_dele
     let topic = DeleteTopicState::default().with_name(Some(StrBytes::from_static_str(TOPIC).into()));
     let deleted = send(address, 6, DeleteTopicsRequest::default().with_topics(vec![topic])).await;
     assert_eq!(deleted.responses[0].error_code, 0);
-    assert_eq!(committed(&node).await, -1, "another topic of this name would start with the offset");
+    assert_eq!(committed(&node).await, -1, "the offset should be deleted with its topic");
     running.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fetch_that_waits_too_long_for_a_commit_returns_an_error_that_all_consumers_retry() {
+async fn an_offset_fetch_that_waits_too_long_for_a_commit_returns_an_error_that_all_consumers_retry() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[("offsets.commit.timeout.ms", "50"), ("replica.lag.time.max.ms", "60000")]).await;
     let (node, address) = (node(&running).clone(), running.addresses()[0]);

@@ -1,5 +1,6 @@
-//! DescribeAcls, CreateAcls and DeleteAcls 1 to 3 (KIP-140, KIP-290). Creations and deletions are forwarded to the
-//! controller. Requests with the type or operation `UNKNOWN` close the connection, as in Apache Kafka.
+//! DescribeAcls, CreateAcls and DeleteAcls v1 to v3 (KIP-140, KIP-290). Creations and deletions are forwarded to the
+//! controller. The connection is closed if a resource type, pattern type, operation or permission type is `UNKNOWN`, as
+//! in Apache Kafka.
 
 use kafka_protocol::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,

@@ -1,4 +1,4 @@
-//! AddOffsetsToTxn 0 to 4: adds a group's partition of `__consumer_offsets` to a transaction, before TxnOffsetCommit
+//! AddOffsetsToTxn v0 to v4: adds a group's partition of `__consumer_offsets` to a transaction, before TxnOffsetCommit
 //! (KIP-98). Clients with transaction version 2 do not send it.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! AddPartitionsToTxn 0 to 5: adds partitions to transactions, or verifies for another broker that they were added
+//! AddPartitionsToTxn v0 to v5: adds partitions to transactions, or lets another broker verify that they were added
 //! (KIP-98, KIP-890).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,8 +78,8 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
 }
 
 impl Node {
-    /// Sends the partitions of one transaction to its coordinator, or none of them if one does not exist or the client
-    /// may not write to it. `rights` is `None` for brokers, which may add any partition.
+    /// Sends the partitions of one transaction to its coordinator. Sends nothing if a partition does not exist or the
+    /// client is not authorized. `rights` is `None` for brokers, which may add any partition.
     fn add_partitions(
         &self,
         transaction: AddPartitionsToTxnTransaction,

@@ -1,6 +1,6 @@
-//! AlterConfigs 0 to 2 and IncrementalAlterConfigs 0 to 1 (KIP-133, KIP-339). This broker runs the checks that must be
-//! done locally, and forwards the resources that pass to the controller (`ConfigAdminManager`). Dynamic configurations
-//! are in effect when the response is sent.
+//! AlterConfigs v0 to v2 and IncrementalAlterConfigs v0 to v1 (KIP-133, KIP-339). This broker runs the checks that must
+//! be done locally, and forwards the resources that pass to the controller (`ConfigAdminManager`). Dynamic
+//! configurations are in effect when the response is sent.
 
 use config::Settings;
 use controller::{ConfigChange, altered_configs};
@@ -134,7 +134,7 @@ impl Node {
         checked
     }
 
-    /// Validates new dynamic configs against this broker's configuration, which the controller does not know.
+    /// Validates new dynamic configs against this broker's static configuration, which the controller does not know.
     fn check_broker_configs(&self, mut configs: Settings, per_broker: bool) -> Option<ConfigError> {
         let node = self.config();
         if let Some(error) = config::resolve_dynamic(&node, &mut configs, &ProcessEnvironment).first() {

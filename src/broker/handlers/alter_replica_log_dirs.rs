@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs 1 and 2: moves replicas to other log directories of this broker (KIP-113).
+//! AlterReplicaLogDirs v1 and v2: moves replicas to other log directories of this broker (KIP-113).
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{

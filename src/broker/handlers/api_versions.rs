@@ -1,4 +1,4 @@
-//! ApiVersions 0 to 4 on the broker's listeners.
+//! ApiVersions v0 to v4 on the broker's listeners.
 
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use requests::api_versions::{ListenerApis, api_versions_response};

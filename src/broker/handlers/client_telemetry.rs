@@ -1,5 +1,5 @@
-//! GetTelemetrySubscriptions 0 and PushTelemetry 0 (KIP-714). Clients push their own metrics, which are served with those
-//! of the broker.
+//! GetTelemetrySubscriptions v0 and PushTelemetry v0 (KIP-714). Clients push their own metrics, which the broker
+//! exports alongside its own.
 
 use kafka_protocol::messages::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest, PushTelemetryResponse,
@@ -12,7 +12,7 @@ use wire::{Context, Handle, HandlerResponse};
 use crate::node::{FileSlice, Node};
 use crate::text::text;
 
-/// The codecs that clients may use, the best first: zstd, lz4, gzip, snappy.
+/// The codecs that clients may use, in order of preference: zstd, lz4, gzip, snappy.
 const COMPRESSION_TYPES: [i8; 4] = [4, 3, 1, 2];
 
 impl Handle<GetTelemetrySubscriptionsRequest> for Node {

@@ -1,4 +1,4 @@
-//! ConsumerGroupDescribe 0 to 1: consumer groups with the current and target assignments of their members (KIP-848).
+//! ConsumerGroupDescribe v0 to v1: consumer groups with the current and target assignments of their members (KIP-848).
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::text::{text, text_or_null, topic_name};
 
 /// Error message sent with TOPIC_AUTHORIZATION_FAILED.
 const HIDDEN_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
-/// Type of a member that uses the classic protocol, and of one that uses the consumer protocol (KIP-1099).
+/// The `member_type` codes for the classic protocol and the consumer protocol (KIP-1099).
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat 0 to 1: a member joins a consumer group, renews its session, changes its subscription, or
+//! ConsumerGroupHeartbeat v0 to v1: a member joins a consumer group, renews its session, changes its subscription, or
 //! leaves (KIP-848).
 
 use groups::consumer::partitions::Partitions;

@@ -1,4 +1,4 @@
-//! DescribeDelegationToken 1 to 3, and the requests to create, renew and expire tokens, which are forwarded to the
+//! DescribeDelegationToken v1 to v3, and the requests to create, renew and expire tokens, which are forwarded to the
 //! controller (KIP-48, KIP-373). The broker first checks that the connection may request tokens, because the controller
 //! does not know the client's security protocol.
 

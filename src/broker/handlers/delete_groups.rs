@@ -1,4 +1,4 @@
-//! DeleteGroups 0 to 2: deletes empty groups and their committed offsets (KIP-229).
+//! DeleteGroups v0 to v2: deletes empty groups and their committed offsets (KIP-229).
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! DeleteRecords 0 to 2: deletes all records below an offset (KIP-107). The response waits until all live replicas have
-//! deleted them (`DelayedDeleteRecords`).
+//! DeleteRecords v0 to v2: deletes all records below an offset (KIP-107). The response waits until all live replicas
+//! have deleted them (`DelayedDeleteRecords`).
 
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ impl Handle<DeleteRecordsRequest> for Node {
     }
 }
 
-/// Records that are deleted on this leader, but not on all live replicas yet.
+/// A deletion that is complete on this leader, but not yet on all live replicas.
 struct DelayedDelete {
     /// Position in the response: index of the topic, and of the partition in it.
     at: (usize, usize),
@@ -70,8 +70,8 @@ struct DelayedDelete {
 }
 
 impl Node {
-    /// Waits until the low watermark of each partition reaches the requested offset. Sets the error of those that fail
-    /// or time out; the latter keep the low watermark of the first check.
+    /// Waits until the low watermark of each partition reaches the requested offset. Sets the error code of partitions
+    /// that fail or time out. A partition that times out keeps the low watermark already in `results`.
     async fn wait_for_replicas(
         &self,
         results: &mut [DeleteRecordsTopicResult],
@@ -82,7 +82,7 @@ impl Node {
         let watcher = Arc::new(Notify::new());
         delayed.iter().for_each(|delayed| delayed.partition.delayed_deletes.park(&watcher));
         let check = || {
-            // Checked after parking, so that no change in between is missed.
+            // This check runs after the watcher is registered, so that no change is missed.
             delayed.retain(|DelayedDelete { at, partition, target_offset }| {
                 let low_watermark = self
                     .led_partition(partition.topic_id, partition.id.partition)

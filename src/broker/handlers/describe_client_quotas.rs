@@ -1,4 +1,4 @@
-//! DescribeClientQuotas 0 to 1: the quotas of all entities that match a filter (KIP-546, `ClientQuotasImage`).
+//! DescribeClientQuotas v0 to v1: the quotas of all entities that match a filter (KIP-546, `ClientQuotasImage`).
 
 use std::collections::BTreeMap;
 

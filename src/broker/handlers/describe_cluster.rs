@@ -1,4 +1,4 @@
-//! DescribeCluster 0 to 2: the brokers of the cluster (KIP-700, KIP-919, KIP-1073).
+//! DescribeCluster v0 to v2: the brokers of the cluster (KIP-700, KIP-919, KIP-1073).
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};

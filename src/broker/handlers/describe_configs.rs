@@ -1,4 +1,4 @@
-//! DescribeConfigs 1 to 4 (KIP-133, KIP-226).
+//! DescribeConfigs v1 to v4 (KIP-133, KIP-226).
 
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use requests::describe_configs::{configs_of, describe};

@@ -1,4 +1,4 @@
-//! DescribeGroups 0 to 6: classic groups and their members.
+//! DescribeGroups v0 to v6: classic groups and their members.
 
 use groups::{DescribeGroup, DescribedGroup as Described, Request, Response};
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -41,8 +41,8 @@ impl Handle<DescribeGroupsRequest> for Node {
                 if operations && description.error_code == 0 {
                     description.authorized_operations = rights.operations(ResourceType::Group, &description.group_id);
                 }
-                // No history for "Dead" groups: consumer protocol groups appear as dead here, and describing them
-                // requires more permissions.
+                // No history for "Dead" groups: consumer protocol groups appear as dead here, and describing one also
+                // requires permission to describe its topics.
                 if wants_history && description.error_code == 0 && description.group_state != *"Dead" {
                     node.add_history(&description.group_id, &rights, &mut description.unknown_tagged_fields).await;
                 }

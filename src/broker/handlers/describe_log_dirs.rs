@@ -1,4 +1,4 @@
-//! DescribeLogDirs 1 to 5: the log directories, their capacity, and the size and lag of their replicas (KIP-113,
+//! DescribeLogDirs v1 to v5: the log directories, their capacity, and the size and lag of their replicas (KIP-113,
 //! KIP-827, KIP-1066).
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! DescribeProducers 0: the active producers of partitions, on leaders and followers (KIP-664).
+//! DescribeProducers v0: the active producers of partitions, on leaders and followers (KIP-664).
 
 use std::collections::BTreeSet;
 
@@ -27,8 +27,8 @@ impl Handle<DescribeProducersRequest> for Node {
         for topic in request.topics {
             let name_check = TopicName::check(&topic.name);
             let is_authorized = name_check.is_err() || rights.topic(AclOperation::Read, &topic.name);
-            // Apache Kafka repeats duplicate partitions in the response. Long requests are deduplicated here, because a
-            // partition may have many producers.
+            // Apache Kafka repeats duplicate partitions in the response. Here they are dropped from long requests,
+            // because a partition may have many producers.
             let (is_short, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
             let indexes = topic.partition_indexes.iter().filter(|index| is_short || seen.insert(**index));
             let mut metrics = None;

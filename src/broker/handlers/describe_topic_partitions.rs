@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions 0: topics page by page, with eligible leader replicas (KIP-966).
+//! DescribeTopicPartitions v0: topics page by page, with eligible leader replicas (KIP-966).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! DescribeTransactions 0: the state of transactional ids whose coordinator is this broker (KIP-664).
+//! DescribeTransactions v0: the state of transactional ids whose coordinator is this broker (KIP-664).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials 0 on the broker's listeners.
+//! DescribeUserScramCredentials v0 on the broker's listeners.
 
 use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 use requests::describe_user_scram_credentials;

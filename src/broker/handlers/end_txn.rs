@@ -1,4 +1,4 @@
-//! EndTxn 0 to 5: commits or aborts a transaction (KIP-98). From version 5 on, the response contains the producer id
+//! EndTxn v0 to v5: commits or aborts a transaction (KIP-98). From v5 on, the response contains the producer id
 //! and epoch for the next transaction (KIP-890).
 
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse};

@@ -1,4 +1,4 @@
-//! Fetch 4 to 18: takes the partitions from the fetch session, plans the reads, waits for `min_bytes`, and responds
+//! Fetch v4 to v18: takes the partitions from the fetch session, plans the reads, waits for `min_bytes`, and responds
 //! with slices of the log files (KIP-227, KIP-516).
 
 use std::collections::BTreeSet;
@@ -16,14 +16,15 @@ use crate::admission::LONG_REQUEST_ENTRIES;
 use crate::node::{FileSlice, Node};
 use crate::read::{FetchParams, FetchPartition, FetchResult, Reader};
 
-/// Delay of a response with less than `min_bytes` if there is no room for another delayed fetch. Without it the client
-/// would fetch again at once.
+/// How long to hold a response with less than `min_bytes` when the limit on delayed fetches is reached. Without this
+/// delay, the client would fetch again at once.
 const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 
 impl Handle<FetchRequest> for Node {
     async fn handle(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
-        // Move large fetches off the network thread, judging by the session: an incremental request lists only some of
-        // its partitions. Followers' fetches are never moved: acks=all waits for them.
+        // Move large fetches off the network thread. The size is taken from the fetch session, because an incremental
+        // request lists only some of the partitions. Follower fetches are never moved, because acks=all writes wait for
+        // them.
         let is_long = replica_of(&request) < 0 && self.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
             return self.fetch(context, request);
@@ -41,7 +42,8 @@ fn replica_of(request: &FetchRequest) -> i32 {
 }
 
 fn session_request(context: &Context, request: FetchRequest, follower: i32) -> fetch_sessions::SessionRequest {
-    // Returns a function that makes the keys of one topic. They share its name, which may be long.
+    // Returns a function that makes the partition keys of one topic. The keys share one copy of the topic name, which
+    // may be long.
     let keys_of = |name: &str, id: uuid::Uuid| {
         let topic = match context.topics_by_id() {
             true => TopicKey::Id(TopicId::from(id)),
@@ -82,7 +84,7 @@ impl Node {
         let params = self.params(context, &request);
         let follower = replica_of(&request);
         context.session().is_follower.store(follower >= 0, Relaxed);
-        // A follower whose partitions have changed opens a new session, without waiting for its previous fetch.
+        // A follower whose partitions have changed opens a new session, even if its previous fetch is still parked.
         let replaces_session = follower >= 0 && request.session_id != 0 && request.session_epoch == INITIAL_EPOCH;
         let session = match self.sessions.begin(session_request(context, request, follower), host::clock::now()) {
             Ok(session) => session,
@@ -121,7 +123,7 @@ impl Node {
             let is_replaced = || session_id != 0 && !node.sessions.has(session_id);
             let mut fetched = node.read_when_ready(&partitions, &params, is_replaced).await;
             drop(permit);
-            // A topic id that is unknown now was deleted while the fetch was parked.
+            // If a topic id is unknown now, its topic was deleted while the fetch was parked.
             fetched.replace_unknown_topic_ids(|_| ErrorCode::UnknownTopicOrPartition);
             node.fetch_response(&context, &session, follower >= 0, fetched)
         }))
@@ -227,7 +229,8 @@ impl Node {
                 ErrorCode::KafkaStorageError if !context.knows_storage_error() => ErrorCode::NotLeaderOrFollower,
                 error => error,
             });
-            // Unknown and forbidden topics have an empty list of aborted transactions; after other errors it is null.
+            // Unknown and unauthorized topics have an empty list of aborted transactions; after other errors it is
+            // null.
             let unknown =
                 [ErrorCode::UnknownTopicOrPartition, ErrorCode::UnknownTopicId, ErrorCode::TopicAuthorizationFailed];
             if partition.error.is_some_and(|error| unknown.contains(&error)) {
@@ -250,7 +253,7 @@ impl Node {
                 topic.partitions.push(partition);
             }
         }
-        // Send no endpoints to followers: they get them from the metadata.
+        // Followers find the leaders' endpoints in the metadata, so send them none.
         let endpoints = if to_follower { Vec::new() } else { self.endpoints_of(&leaders, context) };
         let error = (response.error != ErrorCode::None).then_some(response.error);
         let response = fetch::Response { error, session_id: response.session_id, topics, endpoints };
@@ -274,8 +277,9 @@ impl Node {
         self.sessions.resolve_names(session_id, name_of);
     }
 
-    /// Replaces UNKNOWN_TOPIC_ID for ids that were known when the session was created: the topic was deleted, or its
-    /// name belongs to another topic now (`KafkaApis.handleFetchRequest`, `ReplicaManager.readFromLog`).
+    /// Replaces UNKNOWN_TOPIC_ID with a more specific error for ids that the session resolved earlier. Either the topic
+    /// was deleted, or its name belongs to another topic now (`KafkaApis.handleFetchRequest`,
+    /// `ReplicaManager.readFromLog`).
     fn replace_stale_topic_ids(&self, session: &fetch_sessions::FetchContext, fetched: &mut FetchResult) {
         let published = self.published();
         fetched.replace_unknown_topic_ids(|at| {
@@ -316,7 +320,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_partitions_of_a_topic_share_its_name() {
+    fn partition_keys_share_one_copy_of_the_topic_name() {
         let config = config::NodeConfig::from_settings(config::preset::single_node()).unwrap();
         let api = wire::Api { key: ApiKey::Fetch, min: 12, max: 12, shape: FetchRequest::RESPONSE_SHAPE };
         let context = Context::own(api, requests::own_requests::own_session(&config.listeners, "PLAINTEXT"));
@@ -326,7 +330,7 @@ mod tests {
         let request = session_request(&context, request, -1);
         let address = |key: &PartitionKey| match &key.topic {
             TopicKey::Name(name) => name.as_str().as_ptr(),
-            TopicKey::Id(_) => panic!("version 12 has no topic ids"),
+            TopicKey::Id(_) => panic!("got a topic id, but Fetch v12 uses topic names"),
         };
         assert_eq!(address(&request.partitions[0].0), address(&request.partitions[1].0));
         assert_eq!(address(&request.forgotten[0]), address(&request.forgotten[1]));

@@ -1,5 +1,5 @@
-//! FindCoordinator 0 to 6: the coordinators of groups and transactional ids (KIP-699). The first request creates their
-//! internal topic.
+//! FindCoordinator v0 to v6: the coordinators of groups and transactional ids (KIP-699). Creates `__consumer_offsets`
+//! or `__transaction_state` on first use.
 
 use groups::Groups;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;

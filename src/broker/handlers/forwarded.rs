@@ -1,4 +1,4 @@
-//! APIs that only the controller decides: requests are forwarded to it on the client's behalf (KIP-590).
+//! APIs that only the controller can serve: requests are forwarded to it on the client's behalf (KIP-590).
 
 use kafka_protocol::messages::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, AlterPartitionReassignmentsRequest,

@@ -1,4 +1,4 @@
-//! Heartbeat 0 to 4: renews a member's session in a classic group, and reports rebalances to it.
+//! Heartbeat v0 to v4: renews a member's session in a classic group, and tells the member about rebalances.
 
 use groups::{Request, Response};
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};

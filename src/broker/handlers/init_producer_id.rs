@@ -1,5 +1,5 @@
-//! InitProducerId 0 to 5: allocates producer ids for idempotent producers, and initializes transactional ones (KIP-98,
-//! KIP-360).
+//! InitProducerId v0 to v5: allocates producer ids for idempotent producers, and initializes transactional ones
+//! (KIP-98, KIP-360).
 
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use model::acl::AclOperation;

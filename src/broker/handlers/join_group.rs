@@ -1,4 +1,4 @@
-//! JoinGroup 0 to 9: a member joins a classic group, and waits until the rebalance is complete (KIP-62, KIP-345,
+//! JoinGroup v0 to v9: a member joins a classic group, and waits until the rebalance is complete (KIP-62, KIP-345,
 //! KIP-394).
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! LeaveGroup 0 to 5: members leave a classic group, or an administrator removes them (KIP-345).
+//! LeaveGroup v0 to v5: members leave a classic group, or an administrator removes them (KIP-345).
 
 use groups::{LeaveMemberResult, MemberIdentity, Request, Response};
 use kafka_protocol::messages::leave_group_response::MemberResponse;

@@ -1,4 +1,4 @@
-//! ListConfigResources 0 to 1: the names of resources that have configurations (KIP-1142).
+//! ListConfigResources v0 to v1: the names of resources that have configurations (KIP-1142).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! ListGroups 0 to 5: the groups whose coordinator is this broker, by state and type (KIP-518, KIP-848).
+//! ListGroups v0 to v5: the groups whose coordinator is this broker, filtered by state and type (KIP-518, KIP-848).
 
 use groups::{ListedGroup as GroupListing, Request, Response};
 use kafka_protocol::messages::list_groups_response::ListedGroup;

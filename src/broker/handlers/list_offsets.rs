@@ -1,4 +1,4 @@
-//! ListOffsets 1 to 11: offsets by timestamp, and by the special timestamps below zero (KIP-79, KIP-734, KIP-405,
+//! ListOffsets v1 to v11: offsets by timestamp, and by the special negative timestamps (KIP-79, KIP-734, KIP-405,
 //! KIP-1005, KIP-1023).
 
 use std::collections::BTreeSet;
@@ -113,8 +113,8 @@ impl Node {
             VisibleEnd::LogEnd => log.end_offset(),
         };
         let storage = |error| self.read_failed(&partition.id, &error);
-        // A new leader's high watermark may lag behind the committed records, so the response must not claim that there
-        // are none above it (KIP-207).
+        // A new leader's high watermark may lag behind the previous leader's, so the response must not imply that no
+        // committed records lie above it (KIP-207).
         let may_lag = !matches!(visible_end, VisibleEnd::LogEnd) && partition.is_high_watermark_behind();
         let unknown = || if may_lag { Err(ErrorCode::OffsetNotAvailable) } else { Ok(None) };
         let within = |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {

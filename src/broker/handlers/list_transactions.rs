@@ -1,5 +1,5 @@
-//! ListTransactions 0 to 2: the transactional ids whose coordinator is this broker, by state, producer id, duration and
-//! a regular expression (KIP-664, KIP-994, KIP-1152; `TransactionStateManager.listTransactionStates`).
+//! ListTransactions v0 to v2: the transactional ids whose coordinator is this broker, filtered by state, producer id,
+//! duration and a regular expression (KIP-664, KIP-994, KIP-1152; `TransactionStateManager.listTransactionStates`).
 
 use std::collections::BTreeSet;
 
@@ -31,8 +31,8 @@ const STATES: [&str; 8] = [
 /// The maximum size of a compiled regular expression, in bytes.
 const REGEX_SIZE_LIMIT: usize = 1 << 20;
 
-/// The syntax that starts a potentially large character class, or combines two. Each class may take kilobytes, and
-/// milliseconds if case is ignored, before [`REGEX_SIZE_LIMIT`] is checked.
+/// The syntax that starts a potentially large character class, or combines two. Building a class may take kilobytes of
+/// memory, and milliseconds if it is case-insensitive. This happens before [`REGEX_SIZE_LIMIT`] is checked.
 const CLASS_SYNTAX: [&str; 8] = ["[", r"\p", r"\P", r"\w", r"\W", "&&", "--", "~~"];
 
 /// The maximum number of occurrences of [`CLASS_SYNTAX`] in a regular expression.
@@ -148,6 +148,6 @@ mod tests {
         assert!(compile(&"[ab]".repeat(100)).is_some());
         assert!(compile(&"[ab]".repeat(101)).is_none());
         assert!(compile(&r"\p{Any}".repeat(101)).is_none());
-        assert!(compile(&r"orders\.1|".repeat(200)).is_some(), "a long list of ids is cheap");
+        assert!(compile(&r"orders\.1|".repeat(200)).is_some(), "a long list of ids should be accepted");
     }
 }

@@ -1,5 +1,5 @@
-//! Metadata 0 to 13: brokers and topics of the published image. Creates missing topics if the request and the
-//! configuration allow it.
+//! Metadata v0 to v13: brokers and topics in the published metadata image. Creates missing topics if the request and
+//! the configuration allow it.
 
 use std::collections::BTreeSet;
 

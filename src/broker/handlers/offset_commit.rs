@@ -1,4 +1,4 @@
-//! OffsetCommit 2 to 10: commits the offsets of a group for partitions that exist.
+//! OffsetCommit v2 to v10: commits the offsets of a group for partitions that exist.
 
 use groups::{CommitPartition, CommitTopic, RejectedOffset, Request, Response};
 use indexmap::IndexMap;
@@ -53,7 +53,7 @@ impl Handle<OffsetCommit> for Node {
             if missing.is_empty() {
                 return OffsetCommitResponse::default().with_topics(committed);
             }
-            // Missing partitions come first in the response.
+            // Unknown and unauthorized partitions come first in the response.
             missing.extend(committed);
             merge_topics(missing)
         })
@@ -61,7 +61,7 @@ impl Handle<OffsetCommit> for Node {
 }
 
 /// Returns the topics and partitions that exist and that the client may read, both in the request's format and in the
-/// coordinator's. The errors of all others go to `missing`.
+/// coordinator's. Error entries for all others are added to `missing`.
 pub(super) fn existing_topics(
     image: &Image,
     rights: &Authorization,
@@ -122,8 +122,8 @@ fn error_entry(
     topic_entry(topic.name.clone(), topic.topic_id, by_id).with_partitions(partitions)
 }
 
-/// Builds the response entries of the committed partitions. The coordinator returns the rejected ones in the order of
-/// the request.
+/// Builds the response entries of the `requested` partitions. `result` is either an error for all of them, or the
+/// partitions that the coordinator rejected, in request order.
 pub(super) fn to_response(
     requested: Vec<OffsetCommitRequestTopic>,
     by_id: bool,

@@ -1,4 +1,4 @@
-//! OffsetDelete 0: deletes committed offsets of topics to which the group is not subscribed (KIP-496).
+//! OffsetDelete v0: deletes committed offsets of topics to which the group is not subscribed (KIP-496).
 
 use groups::{Request, Response, TopicErrors};
 use kafka_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
@@ -22,7 +22,7 @@ impl Handle<OffsetDeleteRequest> for Node {
             let error = ErrorCode::GroupAuthorizationFailed.code();
             return OffsetDeleteResponse::default().with_error_code(error).into();
         }
-        // Partitions that do not exist come first in the response, and each topic occurs once.
+        // Unknown and unauthorized partitions come first in the response, and each topic occurs once.
         let mut results: indexmap::IndexMap<TopicName, Vec<(PartitionIndex, ErrorCode)>> = indexmap::IndexMap::new();
         let mut topics = Vec::with_capacity(request.topics.len());
         {

@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch 2 to 4: the end offset of a leader epoch, with which clients detect truncation (KIP-101,
+//! OffsetForLeaderEpoch v2 to v4: the end offset of a leader epoch, with which clients detect truncation (KIP-101,
 //! KIP-279, KIP-320).
 
 use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};

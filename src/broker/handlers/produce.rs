@@ -1,4 +1,4 @@
-//! Produce 3 to 13: validates batches, appends the client's own bytes, and returns their offsets (KIP-98, KIP-467,
+//! Produce v3 to v13: validates batches, appends them to the log, and returns their offsets (KIP-98, KIP-467,
 //! KIP-516).
 
 mod traffic;
@@ -152,8 +152,9 @@ fn append_response(appended: &LogAppendInfo) -> PartitionProduceResponse {
 }
 
 impl Node {
-    /// Waits briefly for topic ids that are not in the metadata yet. A client may know a new topic from another broker,
-    /// and a later batch of its producer must not succeed where an earlier one failed with UNKNOWN_TOPIC_ID.
+    /// Waits briefly for topic ids that are not in the metadata yet. A client may have learned of a new topic from
+    /// another broker. Without the wait, its first batch could fail with UNKNOWN_TOPIC_ID and be overtaken by a later
+    /// one.
     async fn wait_for_topics(&self, topics: &[TopicProduceData]) {
         let is_known = || {
             let published = self.published();
@@ -201,7 +202,7 @@ impl Node {
         data: PartitionProduceData,
         transaction: TransactionCheck,
     ) -> Result<(Arc<Partition>, LeaderAppend), ProduceError> {
-        // Only Kafka's admin client may write to internal topics.
+        // As in Kafka, only the client id `__admin_client` may write to internal topics.
         if name.is_internal() && context.client_id() != "__admin_client" {
             self.led_partition(id, PartitionIndex(data.index))?;
             return Err(ErrorCode::InvalidTopicException.into());
@@ -333,8 +334,8 @@ fn append_to(
     })
 }
 
-/// Removes duplicate topics and partitions as Kafka's map does: the last one wins. Topics without partitions are
-/// dropped.
+/// Removes duplicate topics and partitions. As in Kafka, the last entry for a partition wins. Topics without partitions
+/// are dropped.
 fn deduplicate(topics: Vec<TopicProduceData>) -> Vec<TopicProduceData> {
     if let [topic] = &*topics
         && let [_] = &*topic.partition_data

@@ -1,5 +1,5 @@
-//! SaslHandshake 0 to 1 and SaslAuthenticate 0 to 2 of clients that need no authentication, or are authenticated
-//! already. [`requests::authentication`] handles these requests during authentication.
+//! SaslHandshake v0 to v1 and SaslAuthenticate v0 to v2 are rejected here: the client needs no authentication or is
+//! already authenticated. [`requests::authentication`] handles these requests during authentication.
 
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

@@ -1,4 +1,4 @@
-//! SyncGroup 0 to 5: the leader of a classic group sends the assignments, and each member receives its own.
+//! SyncGroup v0 to v5: the leader of a classic group sends the assignments, and each member receives its own.
 
 use bytes::Bytes;
 use groups::{Request, Response, SyncGroupResult};

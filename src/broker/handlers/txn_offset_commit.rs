@@ -1,4 +1,4 @@
-//! TxnOffsetCommit 0 to 5: commits the offsets of a group together with a transaction (KIP-98, KIP-447).
+//! TxnOffsetCommit v0 to v5: commits the offsets of a group as part of a transaction (KIP-98, KIP-447).
 
 use groups::{Request, Response, TxnOffsetCommit};
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};

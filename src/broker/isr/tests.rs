@@ -1,4 +1,4 @@
-//! ISR changes and the controller's responses, without a node: broker 1 leads a partition with the replicas 1, 2 and 3.
+//! Tests ISR changes against a fake controller. Broker 1 leads a partition with the replicas 1, 2 and 3.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -137,13 +137,13 @@ async fn the_next_change_is_based_on_the_controllers_response() {
     let case = Case::new();
     assert!(case.fetch(2));
     assert_eq!(case.send(|| case.altered(8, &[1, 2])).await, (7, vec![1, 2], 0));
-    assert!(!case.has_unsent() && !case.fetch(2), "broker 2 is in the ISR");
+    assert!(!case.has_unsent() && !case.fetch(2), "broker 2 should already be in the ISR");
     assert!(case.fetch(3));
     assert_eq!(case.send(|| case.altered(9, &[1, 2, 3])).await, (8, vec![1, 2, 3], 0));
 }
 
 #[tokio::test]
-async fn a_refused_follower_is_proposed_again_at_its_next_fetch() {
+async fn a_rejected_follower_is_proposed_again_at_its_next_fetch() {
     let case = Case::new();
     assert!(case.fetch(2));
     let refuse = || case.respond(AlteredPartition::default().with_error_code(ErrorCode::IneligibleReplica.code()));
@@ -158,7 +158,7 @@ async fn a_change_without_a_response_is_sent_again_after_a_pause() {
     let case = Case::new();
     assert!(case.fetch(2));
     assert_eq!(case.send(|| Err(ControllerError::Unknown)).await, (7, vec![1, 2], 1));
-    assert!(!case.fetch(3), "one change at a time");
+    assert!(!case.fetch(3), "no change should be proposed while another is pending");
     let stale = || Ok(AlterPartitionResponse::default().with_error_code(ErrorCode::NotController.code()));
     assert_eq!(case.send(stale).await, (7, vec![1, 2], 1));
     assert_eq!(case.send(|| case.altered(8, &[1, 2])).await, (7, vec![1, 2], 0));
@@ -175,6 +175,6 @@ async fn newer_metadata_overrides_a_late_response() {
     };
     assert_eq!(case.send(late).await, (7, vec![1, 2], 0));
     assert!(!case.has_unsent());
-    assert!(case.fetch(2), "broker 2 has left the ISR since");
+    assert!(case.fetch(2), "broker 2 should be proposed again: the newer metadata removed it from the ISR");
     assert_eq!(case.send(|| case.altered(10, &[1, 2])).await, (9, vec![1, 2], 0));
 }

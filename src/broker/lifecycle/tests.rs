@@ -1,4 +1,4 @@
-//! The states that a broker requests in its heartbeats, without a node.
+//! Tests the states that a broker requests in its heartbeats, using a fake controller.
 
 use controller_server::ControllerError;
 use parking_lot::Mutex;
@@ -42,7 +42,7 @@ async fn a_broker_is_unfenced_once_it_is_ready_and_then_shuts_down() {
         let request = controller.last.lock().take().unwrap();
         (request.want_fence, request.want_shut_down, request.cordoned_log_dirs.is_some(), next)
     };
-    assert_eq!(heartbeat().await, (true, false, false, INTERVAL), "the logs are loading");
+    assert_eq!(heartbeat().await, (true, false, false, INTERVAL), "a loading broker should ask to stay fenced");
     let (heartbeat_when_ready, ()) = tokio::join!(
         async {
             lifecycle.due.notified().await;

@@ -109,8 +109,8 @@ impl Groups {
 }
 
 impl Group {
-    /// Returns an upper bound for the size of the group's metrics: a line for its members, and two for each partition
-    /// and topic.
+    /// Returns an upper bound for the size of the group's metrics: one line for the member count, two per partition,
+    /// and two per topic.
     fn max_bytes(&self) -> usize {
         // Escaping may double the length of the name.
         let line = LINE_BYTES + 2 * self.name.len();

@@ -44,7 +44,7 @@ impl UncleanElections {
     }
 }
 
-/// Returns the number of partitions whose leader was elected uncleanly, that is, which have started to recover.
+/// Returns the number of partitions that had an unclean election: their leader recovery state became RECOVERING.
 fn unclean_elections(before: &Image, image: &Image) -> u64 {
     let is_recovering = |image: &Image, topic, index| {
         let topic = image.topic_by_id(topic);

@@ -111,7 +111,7 @@ async fn the_traffic_for_the_metadata_log_is_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_with_long_names_do_not_fill_the_page() {
+async fn groups_with_long_names_are_omitted_to_limit_the_scrape_size() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[]).await;
     let mut client = TestClient::connect(running.addresses()[0]).await;

@@ -19,7 +19,7 @@ pub struct FetchedRecords<'a> {
 #[derive(Debug, thiserror::Error)]
 pub enum FollowerError {
     /// This broker leads the partition, or follows in another leader epoch.
-    #[error("the partition no longer follows in this leader epoch")]
+    #[error("the replica is no longer a follower in this leader epoch")]
     StaleEpoch,
     /// The log rejected the records.
     #[error(transparent)]
@@ -30,7 +30,7 @@ pub enum FollowerError {
 }
 
 impl Partition {
-    /// Appends records from the leader of `epoch`, and adopts its high watermark and log start offset.
+    /// Appends records from the leader of `epoch`, and adopts the leader's high watermark and log start offset.
     ///
     /// # Errors
     /// The leader epoch has changed, the records are damaged or leave a gap, or the disk failed.

@@ -1,5 +1,5 @@
-//! A future replica: the copy of a replica in another log directory of this broker, which replaces the current one when
-//! it has caught up (KIP-113).
+//! A future replica: the copy of a replica in another log directory of this broker, which catches up with the current
+//! replica and then replaces it (KIP-113).
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ pub enum ReplaceLogError {
     /// The remaining records could not be copied.
     #[error(transparent)]
     Copy(#[from] CopyError),
-    /// The log directories could not be renamed.
+    /// The partition's directories could not be renamed.
     #[error(transparent)]
     Replace(#[from] ReplaceError),
     /// The disk of the future log failed.

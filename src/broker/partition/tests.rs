@@ -1,4 +1,4 @@
-//! Every event that advances a leader's high watermark wakes the requests that are parked until then.
+//! Every event that advances a leader's high watermark wakes the requests that are waiting for the advance.
 
 use bytes::Bytes;
 use metadata::Image;
@@ -14,7 +14,8 @@ use crate::delayed_fetch::{DelayedFetch, FetchIsolation};
 
 const EPOCH: LeaderEpoch = LeaderEpoch(3);
 
-/// Broker 1 leads and is alone in the ISR. Broker 2 has caught up, so records are committed only when it has them.
+/// Broker 1 leads and is alone in the ISR. Broker 2 has caught up and may join the ISR, so the high watermark waits for
+/// it too.
 struct Case {
     partition: Partition,
     brokers: Arc<Brokers>,

@@ -29,8 +29,8 @@ impl Node {
         }
     }
 
-    /// Applies changed topic configurations. With `has_new_defaults`, applies those of all topics: broker
-    /// configurations, which are their defaults, have changed.
+    /// Applies changed topic configurations. `has_new_defaults` means that the broker configuration has changed. It
+    /// provides the topic defaults, so all topics are updated in that case.
     pub(super) fn apply_configs(&self, image: &Image, delta: &Delta, has_new_defaults: bool) {
         if delta.configs.iter().any(|resource| resource.kind == ResourceType::CLIENT_METRICS) {
             self.metrics.clients.set_subscriptions(subscriptions(image));
@@ -76,7 +76,7 @@ impl Node {
     /// Applies the image's dynamic configurations of this broker and the cluster-wide defaults.
     pub fn apply_dynamic(&self, image: &Image) {
         let (cluster, mut own) = dynamic_configs(image, self.id());
-        // Only sensitive keys may contain variables, and none of them has a cluster-wide default.
+        // Only sensitive configurations may contain config provider variables, and they cannot be set cluster-wide.
         for error in config::resolve_dynamic(&self.config(), &mut own, &ProcessEnvironment) {
             warn!(%error, "a dynamic configuration cannot be resolved and is ignored");
         }

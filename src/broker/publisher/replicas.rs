@@ -152,7 +152,10 @@ impl Node {
         let has_others = registered.replicas.len() > 1;
         if has_others && registered.recovering && epoch > partition.leader_epoch() {
             let from = partition.log().end_offset();
-            warn!(partition = %partition.id, %from, %epoch, "unclean leader election: records from this offset on are lost, unless this replica has them");
+            warn!(
+                partition = %partition.id, %from, %epoch,
+                "unclean leader election: any records from this offset on are lost"
+            );
         }
         if let Err(error) = partition.become_leader(self.id(), leadership, self.lag_max_ms()) {
             self.storage_failed(&partition.id, &error);

@@ -17,7 +17,7 @@ use crate::replication_tests::{node, quorum, send, start, until};
 
 const TOPIC: &str = "again";
 
-/// Creates a topic with one partition on the controller, without waiting for the broker to apply it.
+/// Has the controller create a topic with one partition, without waiting for the broker to apply it.
 async fn create(on: &Running, id: TopicId) {
     let new = NewTopic {
         name: TOPIC.into(),
@@ -78,10 +78,10 @@ async fn a_busy_broker_delays_responses_but_not_the_controllers_decisions() {
     let id = host::random::uuid();
     tokio::time::timeout(Duration::from_secs(20), create(&running, id))
         .await
-        .expect("a decision that does not wait for the broker");
+        .expect("the controller should create the topic without waiting for the broker");
     assert_eq!(node(&running).topic_id("asked-for"), None);
     let early = tokio::time::timeout(Duration::from_millis(200), &mut response).await;
-    assert!(early.is_err(), "the response precedes the change on the broker: {early:?}");
+    assert!(early.is_err(), "the response should wait until the broker has applied the change: {early:?}");
     release.send(()).unwrap();
     holder.join().unwrap();
     assert_eq!(response.await.unwrap().topics[0].error_code, 0);

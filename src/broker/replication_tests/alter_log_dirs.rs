@@ -102,7 +102,7 @@ async fn a_leader_moves_back_and_forth_under_load_without_losing_records() {
         assert_eq!(batch.base_offset(), next);
         next = batch.next_offset();
     }
-    assert_eq!(next, Offset(end), "every record exists once");
+    assert_eq!(next, Offset(end), "every record should exist exactly once");
     assert_eq!(
         alter(&pair.leader, TOPIC, 0, &log_dir_of(&pair.leader, 0)).await,
         ErrorCode::None,
@@ -123,7 +123,7 @@ async fn a_follower_moves_after_the_controller_has_assigned_the_directory() {
     until("the assignment is sent to the controller", || future.directory().is_some()).await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 1));
     until("the future replica has the record too", || future.log.end_offset() == Offset(2)).await;
-    assert!(copy.is_moving_to(&future), "the replica does not move before the controller has assigned the directory");
+    assert!(copy.is_moving_to(&future), "the move should wait until the controller has assigned the directory");
     let replicas = vec![(future.dir.id(), pair.topic, PartitionIndex(0))];
     let (broker, epoch) = (NodeId(2), node(&pair.follower).epoch());
     let assign = Event::AssignReplicas(AssignReplicas { broker, epoch, replicas });
@@ -133,7 +133,7 @@ async fn a_follower_moves_after_the_controller_has_assigned_the_directory() {
     }
     pair.publish_to_follower().await;
     until("the replica has moved", || log_dir_of(&pair.follower, 0) == target).await;
-    assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 2), "the replica continues to follow");
+    assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 2), "the replica should keep fetching");
     assert_eq!(copy.log().end_offset(), Offset(3));
     pair.stop().await;
 }
@@ -184,7 +184,7 @@ async fn a_throttled_move_is_slow_and_can_be_cancelled() {
     let [(false, 0), (true, lag)] = describe_log_dirs(&pair.leader).await[..] else {
         panic!("there is no future replica")
     };
-    assert!(lag > 0, "300,000 bytes at 1,000 a second");
+    assert!(lag > 0, "the future replica should lag: it copies 300,000 bytes at 1,000 bytes per second");
     // DeleteRecords waits for the future replica too.
     until("all records are committed", || partition.log().high_watermark() == Offset(15)).await;
     partition.delete_records(Offset(2)).unwrap().unwrap();
@@ -202,7 +202,7 @@ async fn a_throttled_move_is_slow_and_can_be_cancelled() {
     until("some records are copied again", || future.log.end_offset() > Offset(0)).await;
     let begun = host::clock::monotonic();
     pair.stop().await;
-    assert!(begun.elapsed_ms() < 15_000, "stopping does not wait for the throttle");
+    assert!(begun.elapsed_ms() < 15_000, "shutdown should not wait for the throttle");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

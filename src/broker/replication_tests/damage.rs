@@ -111,7 +111,7 @@ async fn a_node_stops_when_all_log_directories_or_the_metadata_log_have_failed()
     let dir = tempfile::tempdir().unwrap();
     let alone = start(1, &dir, &[]).await;
     node(&alone).logs.dirs().next().unwrap().fail("no space left");
-    let reason = failure(&alone).await.expect("the node stops");
+    let reason = failure(&alone).await.expect("the node should stop");
     assert!(reason.contains("log director") && reason.contains("no space left"), "{reason}");
 
     let (running, _dirs) = with_two_directories().await;
@@ -119,12 +119,12 @@ async fn a_node_stops_when_all_log_directories_or_the_metadata_log_have_failed()
     dirs[1].fail("no space left");
     assert_eq!(failure(&running).await, None, "one directory still works");
     dirs[0].fail("no such device");
-    let reason = failure(&running).await.expect("the node stops");
+    let reason = failure(&running).await.expect("the node should stop");
     assert!(reason.contains("log directories have failed"), "{reason}");
 
     let (running, _dirs) = with_two_directories().await;
     node(&running).logs.dirs().next().unwrap().fail("no such device");
-    let reason = failure(&running).await.expect("the node stops");
+    let reason = failure(&running).await.expect("the node should stop");
     assert!(reason.contains("metadata log") && reason.contains("no such device"), "{reason}");
 }
 
@@ -134,7 +134,7 @@ async fn a_panic_in_an_essential_task_stops_the_node() {
     let running = start(1, &dir, &[]).await;
     assert_eq!(failure(&running).await, None);
     node(&running).tasks.spawn("planted", async { panic!("a bug") });
-    let reason = host::task::timeout(Duration::from_secs(60), running.failed()).await.expect("the node stops");
+    let reason = host::task::timeout(Duration::from_secs(60), running.failed()).await.expect("the node should stop");
     assert_eq!(reason, "the task \"planted\" panicked: a bug");
 }
 
@@ -169,6 +169,6 @@ async fn a_node_stops_if_it_cannot_report_a_failed_directory() {
     node(&running).set_epoch(BrokerEpoch(1 << 40));
     node(&running).logs.dirs().nth(1).unwrap().fail("no such device");
     node(&running).lifecycle.wake();
-    let reason = host::task::timeout(Duration::from_secs(20), running.failed()).await.expect("the node stops");
+    let reason = host::task::timeout(Duration::from_secs(20), running.failed()).await.expect("the node should stop");
     assert!(reason.contains("log.dir.failure.timeout.ms"), "{reason}");
 }

@@ -34,11 +34,11 @@ async fn the_response_waits_until_the_follower_has_deleted_the_records() {
     let follower = pair.replica(&pair.follower);
     let begun = host::clock::monotonic();
     assert_eq!(pair.delete(2, 60_000).await, (ErrorCode::None, 2));
-    assert_eq!(follower.log().start_offset(), Offset(2), "the response waited for the follower");
+    assert_eq!(follower.log().start_offset(), Offset(2), "the response should wait for the follower");
     assert_eq!(pair.delete(-1, 60_000).await, (ErrorCode::None, 3));
-    assert!(begun.elapsed_ms() < 20_000, "the request was not woken");
+    assert!(begun.elapsed_ms() < 20_000, "the request should be woken before its timeout");
     assert_eq!(follower.log().start_offset(), Offset(3));
-    assert_eq!(pair.delete(1, 20_000).await, (ErrorCode::None, 3), "the records were deleted before");
+    assert_eq!(pair.delete(1, 20_000).await, (ErrorCode::None, 3), "the records were already deleted");
     assert_eq!(pair.delete(4, 20_000).await, (ErrorCode::OffsetOutOfRange, -1));
     pair.stop().await;
 }
@@ -47,7 +47,7 @@ async fn the_response_waits_until_the_follower_has_deleted_the_records() {
 async fn a_follower_that_does_not_delete_in_time_causes_a_timeout() {
     let pair = Pair::with_records(3).await;
     node(&pair.follower).fetchers.stop().await;
-    assert_eq!(pair.delete(2, 50).await, (ErrorCode::RequestTimedOut, 0), "the follower's log start offset");
+    assert_eq!(pair.delete(2, 50).await, (ErrorCode::RequestTimedOut, 0), "the low watermark should stay at 0");
     assert_eq!(pair.replica(&pair.leader).log().start_offset(), Offset(2), "the leader has deleted the records");
     assert_eq!(pair.delete(2, -1).await, (ErrorCode::RequestTimedOut, 0));
     pair.stop().await;
@@ -66,7 +66,7 @@ async fn a_fenced_follower_is_not_waited_for() {
     let begun = host::clock::monotonic();
     let (result, ()) = tokio::join!(deletion, fence);
     assert_eq!(result, (ErrorCode::None, 2));
-    assert!(begun.elapsed_ms() < 20_000, "the request was not woken");
+    assert!(begun.elapsed_ms() < 20_000, "the request should be woken before its timeout");
     pair.stop().await;
 }
 

@@ -153,7 +153,7 @@ async fn a_fetch_that_is_parked_on_a_follower_is_woken_by_its_high_watermark() {
     };
     let begun = host::clock::monotonic();
     let (data, ()) = tokio::join!(waiting, meanwhile);
-    assert!(begun.elapsed_ms() < 20_000, "the fetch was not woken");
+    assert!(begun.elapsed_ms() < 20_000, "the fetch should be woken before its timeout");
     assert_eq!((has_records(&data), data.high_watermark), (true, 2));
     pair.stop().await;
 }
@@ -235,11 +235,11 @@ async fn a_new_leader_returns_no_offsets_above_its_high_watermark() {
         let data = &response.topics[0].partitions[0];
         (ErrorCode::from_code(data.error_code).unwrap(), data.offset)
     };
-    assert_eq!(offset(5, -1, -1).await, (ErrorCode::OffsetNotAvailable, -1), "the latest offset");
-    assert_eq!(offset(4, -1, -1).await, (ErrorCode::LeaderNotAvailable, -1), "the error for old clients");
-    assert_eq!(offset(5, -1, 2).await, (ErrorCode::OffsetNotAvailable, -1), "no record is that late");
+    assert_eq!(offset(5, -1, -1).await, (ErrorCode::OffsetNotAvailable, -1), "the latest offset is not known yet");
+    assert_eq!(offset(4, -1, -1).await, (ErrorCode::LeaderNotAvailable, -1), "v4 predates OFFSET_NOT_AVAILABLE");
+    assert_eq!(offset(5, -1, 2).await, (ErrorCode::OffsetNotAvailable, -1), "no record has such a late timestamp");
     assert_eq!(offset(5, -1, -2).await, (ErrorCode::None, 0), "the earliest offset is known");
-    assert_eq!(offset(5, -1, 1).await, (ErrorCode::None, 0), "committed records are known");
+    assert_eq!(offset(5, -1, 1).await, (ErrorCode::None, 0), "a committed record should be found by timestamp");
     assert_eq!(offset(5, 2, -1).await, (ErrorCode::None, 2), "replicas get the log end offset");
     pair.stop().await;
 }

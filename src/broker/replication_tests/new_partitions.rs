@@ -21,13 +21,13 @@ async fn a_produce_request_waits_for_the_metadata_of_a_new_topic() {
     assert_eq!(
         ErrorCode::from_code(code),
         Some(ErrorCode::NotLeaderOrFollower),
-        "the broker knows that another broker leads"
+        "the broker should wait for the metadata and find that it is a follower"
     );
     pair.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_partition_is_fetched_without_a_new_connection_or_the_end_of_a_long_poll() {
+async fn a_new_partition_is_fetched_without_reconnecting_or_waiting_for_the_pending_fetch() {
     let patient: &[_] = &[("replica.fetch.wait.max.ms", "30000"), ("replica.lag.time.max.ms", "60000")];
     let pair = Pair::with(&[("min.insync.replicas", "2")], [patient, patient]).await;
     pair.publish_to_follower().await;

@@ -82,7 +82,7 @@ async fn a_log_that_cannot_be_opened_is_replaced_by_reassigning_it_away_and_back
 
     pair.reassign(&[1]).await;
     pair.publish_to_follower().await;
-    assert!(!dir.exists(), "the damaged log is deleted");
+    assert!(!dir.exists(), "the damaged log should be deleted");
     pair.reassign(&[1, 2]).await;
     pair.publish_to_follower().await;
     assert!(pair.is_here(&pair.follower));

@@ -43,7 +43,7 @@ async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate: &str)
     pair.publish_to_follower().await;
     until("partition 1 is copied", || pair.end(1) == BATCHES).await;
     let (took, end) = (begun.elapsed_ms(), pair.end(0));
-    assert!(end < BATCHES && took < 3_000, "partition 1 is throttled: {took} ms");
+    assert!(end < BATCHES && took < 3_000, "only partition 0 should be throttled; partition 1 took {took} ms");
     until("partition 0 is copied", || pair.end(0) == BATCHES).await;
     // 300,000 bytes at 100,000 a second; the first second's share and the batch that exceeds it are sent at once.
     assert!(begun.elapsed_ms() >= 1_600, "{} ms", begun.elapsed_ms());

@@ -99,12 +99,12 @@ async fn only_users_with_the_right_password_get_in() {
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied, "{user}: {error}");
     }
     let mut stranger = connect(address, None).await.unwrap();
-    assert!(brokers(&mut stranger).await.is_err(), "a request without a login closes the connection");
+    assert!(brokers(&mut stranger).await.is_err(), "a request without a login should close the connection");
     node.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn old_clients_send_tokens_without_headers() {
+async fn sasl_tokens_have_no_headers_after_a_v0_handshake() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir, &[]).await;
     let deadline = host::clock::monotonic().plus_ms(30_000);
@@ -121,7 +121,7 @@ async fn old_clients_send_tokens_without_headers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_ends_unless_the_client_authenticates_again() {
+async fn a_session_expires_unless_the_client_reauthenticates() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir, &[("connections.max.reauth.ms", "1500")]).await;
     let login = Some((Mechanism::Plain, "bob", "b"));
@@ -148,9 +148,9 @@ async fn a_session_ends_unless_the_client_authenticates_again() {
     exchange(&requests, &mut responses, &frame(1, &handshake)).await;
     let response = exchange(&requests, &mut responses, &authenticate(b"\0admin\0a")).await;
     let response = SaslAuthenticateResponse::decode(&mut response.slice(5..), 2).unwrap();
-    assert_eq!(response.error_code, 58, "another principal");
-    assert_eq!(brokers(&mut other_node).await.unwrap(), 1, "nodes authenticate again");
+    assert_eq!(response.error_code, 58, "re-authenticating as another principal should fail");
+    assert_eq!(brokers(&mut other_node).await.unwrap(), 1, "a node's connection should re-authenticate by itself");
     lazy.send(&frame(0, &MetadataRequest::default())).await.unwrap();
-    assert!(lazy_responses.next().await.is_err(), "it did not authenticate again");
+    assert!(lazy_responses.next().await.is_err(), "a connection that did not re-authenticate should be closed");
     node.stop().await.unwrap();
 }

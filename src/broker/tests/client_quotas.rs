@@ -18,7 +18,7 @@ use model::{ErrorCode, Timestamp};
 
 const RECORD: usize = 10_000;
 
-/// Starts a single node, which measures rates over two samples of a second.
+/// Starts a single node, which measures rates over two one-second samples.
 async fn node(dir: &tempfile::TempDir) -> Running {
     let mut settings = preset::single_node();
     let data = dir.path().display().to_string();
@@ -143,7 +143,7 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn partition_changes_are_rejected_or_throttled() {
+async fn controller_mutations_above_the_quota_are_rejected_or_throttled() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;
     let mut admin = Client::connect(node.addresses()[0], "admin").await;
@@ -172,6 +172,9 @@ async fn the_time_spent_on_requests_is_limited() {
         throttled += limited.send(12, &MetadataRequest::default()).await.throttle_time_ms;
         assert_eq!(admin.send(12, &MetadataRequest::default()).await.throttle_time_ms, 0);
     }
-    assert!((1_000..=2_000).contains(&throttled), "a second at most for each request but the first: {throttled}");
+    assert!(
+        (1_000..=2_000).contains(&throttled),
+        "each request after the first should be throttled for up to a second; total: {throttled} ms"
+    );
     node.stop().await.unwrap();
 }

@@ -1,5 +1,5 @@
-//! Clusters of nodes in one process, whose clocks are a week apart: a change is visible at the broker that forwarded it
-//! once its response arrives.
+//! Clusters that run in one process, with the nodes' clocks a week apart. When a broker responds to a request that it
+//! forwarded to the controller, the change is already visible on that broker.
 
 #[path = "../test_client.rs"]
 mod test_client;

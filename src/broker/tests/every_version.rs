@@ -143,7 +143,7 @@ async fn every_version_has_a_response() {
             let dir = alter_replica_log_dirs_request::AlterReplicaLogDir::default();
             AlterReplicaLogDirsRequest::default().with_dirs(vec![dir.with_topics(vec![topic.with_partitions(vec![0])])])
         });
-        // The codec has no version 5; `wire` tests its bytes.
+        // The codec lacks DescribeLogDirs v5; the `wire` crate tests the encoding of that version.
         for version in 1..=4 {
             send(s, version, version, &DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None)));
         }
@@ -206,7 +206,7 @@ fn wait_until_loaded(stream: &mut TestClient) {
     }
 }
 
-/// A member joins, commits offsets and leaves a classic group, in each version of JoinGroup.
+/// A member joins a classic group, commits offsets and leaves, in each version of JoinGroup.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn groups_work_in_every_version() {
     let dir = tempfile::tempdir().unwrap();
@@ -339,11 +339,11 @@ async fn unknown_versions_of_api_versions_get_a_version_0_response() {
     let address = node.addresses()[0];
     let client = host::task::blocking(move || {
         let mut stream = TcpStream::connect(address).unwrap();
-        // ApiVersions 99 in a header of version 2, with an unknown body.
+        // ApiVersions v99 with a v2 header and an arbitrary body.
         stream.write_all(&[0, 0, 0, 14, 0, 18, 0, 99, 0, 0, 0, 9, 0xff, 0xff, 0, 1, 2, 3]).unwrap();
         let mut frame = [0; 20];
         stream.read_exact(&mut frame).unwrap();
-        // Correlation id, no tags; UNSUPPORTED_VERSION; one API: ApiVersions 0 to 4 (KIP-511).
+        // Correlation id, no tags; UNSUPPORTED_VERSION; one API: ApiVersions v0 to v4 (KIP-511).
         assert_eq!(frame, [0, 0, 0, 16, 0, 0, 0, 9, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
         // The connection stays open.
         stream.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 10, 0xff, 0xff]).unwrap();
@@ -352,7 +352,7 @@ async fn unknown_versions_of_api_versions_get_a_version_0_response() {
         let mut response = vec![0; u32::from_be_bytes(length) as usize];
         stream.read_exact(&mut response).unwrap();
         assert_eq!(response[..6], [0, 0, 0, 10, 0, 0]);
-        // Produce 2 is advertised for librdkafka's sake only, and closes the connection.
+        // Produce v2 is advertised for librdkafka's sake only. Sending it closes the connection.
         stream.write_all(&[0, 0, 0, 12, 0, 0, 0, 2, 0, 0, 0, 9, 0xff, 0xff, 0, 0]).unwrap();
         assert_eq!(stream.read(&mut [0; 4]).unwrap(), 0);
     });
@@ -398,7 +398,7 @@ fn consumer_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid)
         let refused = send(s, version, version, &joins);
         assert_eq!((refused.error_code, refused.member_id), (42, None), "INVALID_REQUEST without a member id");
     }
-    // The coordinator may still be reading its partition.
+    // The coordinator may still be loading.
     let joined = loop {
         let joined = send(s, version, version, &joins.clone().with_member_id(member.clone()));
         if joined.error_code != 14 {

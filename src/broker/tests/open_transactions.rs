@@ -176,7 +176,7 @@ async fn run(verifies: bool, test: impl FnOnce(&mut Client) + Send + 'static) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn readers_of_committed_records_wait_for_the_marker() {
+async fn read_committed_consumers_wait_for_the_marker() {
     run(false, |client| {
         assert_eq!([client.produce(0, 0), client.produce(0, 1)], [Ok(0), Ok(1)]);
         assert_eq!((client.fetch(0), client.open_transaction()), ((0, false, vec![]), 0));
@@ -196,13 +196,13 @@ async fn late_requests_of_an_earlier_transaction_are_rejected() {
     run(false, |client| {
         client.produce(0, 0).unwrap();
         assert_eq!(client.end("a-topic", 1, true, 5, 2), ErrorCode::None);
-        assert_eq!(client.produce(0, 1), Err(ErrorCode::InvalidProducerEpoch), "a late record");
+        assert_eq!(client.produce(0, 1), Err(ErrorCode::InvalidProducerEpoch), "a late record should fail");
         client.produce(1, 0).unwrap();
-        assert_eq!(client.end("a-topic", 1, true, 5, 2), ErrorCode::InvalidProducerEpoch, "a late marker");
+        assert_eq!(client.end("a-topic", 1, true, 5, 2), ErrorCode::InvalidProducerEpoch, "a late marker should fail");
         assert_eq!(client.end("a-topic", 2, true, 4, 2), ErrorCode::TransactionCoordinatorFenced);
         assert_eq!(client.open_transaction(), 2);
         assert_eq!(client.end("a-topic", 2, true, 5, 2), ErrorCode::None);
-        assert_eq!(client.end("a-topic", 2, true, 5, 2), ErrorCode::None, "the response was lost");
+        assert_eq!(client.end("a-topic", 2, true, 5, 2), ErrorCode::None, "a retried marker should succeed");
         assert_eq!(client.end("no-topic", 2, true, 5, 2), ErrorCode::UnknownTopicOrPartition);
     })
     .await;
@@ -221,7 +221,7 @@ async fn offsets_are_unstable_until_the_marker() {
         assert_eq!(client.stable_offset(), Err(ErrorCode::UnstableOffsetCommit));
         assert_eq!(client.end("__consumer_offsets", 1, false, 3, 2), ErrorCode::None);
         assert_eq!(client.stable_offset(), Ok(42), "the second transaction was aborted");
-        assert_eq!(client.commit_offset(60), ErrorCode::InvalidProducerEpoch, "a late commit");
+        assert_eq!(client.commit_offset(60), ErrorCode::InvalidProducerEpoch, "a late commit should fail");
     })
     .await;
 }

@@ -85,7 +85,7 @@ impl Client {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_leader_of_a_topic_knows_its_writers() {
+async fn a_leader_knows_the_producers_of_its_topic() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;
     let (mut shop, mut billing) = (Client::connect(&node, "shop").await, Client::connect(&node, "billing").await);
@@ -144,7 +144,7 @@ async fn the_coordinator_of_a_classic_group_knows_its_history() {
         "shop left: the worker stops",
         " generation 2 began (members: 0)",
     ];
-    assert_eq!(reasons[1..], expected, "after the start of the coordinator");
+    assert_eq!(reasons[1..], expected, "these events should follow the coordinator's start event");
     node.stop().await.unwrap();
 }
 
@@ -169,6 +169,6 @@ async fn the_coordinator_of_a_consumer_group_knows_its_history() {
     let reasons = reasons(&client.send(&request).await.groups[0].unknown_tagged_fields);
     let expected =
         ["shop joined; topics: orders", " epoch 2 began with a new target assignment (members: 1)", "shop left"];
-    assert_eq!(reasons[1..], expected, "after the start of the coordinator");
+    assert_eq!(reasons[1..], expected, "these events should follow the coordinator's start event");
     node.stop().await.unwrap();
 }

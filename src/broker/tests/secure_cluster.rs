@@ -123,7 +123,8 @@ async fn produce(client: &mut Connection, partition: i32) -> i16 {
     batch.append(None, Some(b"value"), &[], host::clock::now());
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build().unwrap()));
     let topic = TopicProduceData::default().with_name(TopicName("t".into())).with_partition_data(vec![data]);
-    // The timeout is below `replica.lag.time.max.ms`, so the request cannot succeed because the ISR has shrunk.
+    // The timeout is below `replica.lag.time.max.ms`, so the ISR cannot shrink in time: success means that the
+    // followers have fetched the record.
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(20_000).with_topic_data(vec![topic]);
     client.call(&request, deadline()).await.unwrap().responses[0].partition_responses[0].error_code
 }
@@ -165,7 +166,7 @@ async fn the_controller_authorizes_the_principal_in_an_envelope() {
         .with_permission_type(allow);
     let request = CreateAclsRequest::default().with_creations(vec![acl]);
     assert_eq!(cluster.log_in(0, "node").await.call(&request, deadline()).await.unwrap().results[0].error_code, 0);
-    // Two of the brokers forward over a connection on which they are super users.
+    // Two of the brokers forward Alice's requests while logged in as a super user. Her ACLs must still apply.
     for at in 0..3 {
         let mut alice = cluster.log_in(at, "alice").await;
         assert_eq!(create(&mut alice, &format!("alice-{at}")).await, 0);

@@ -171,7 +171,7 @@ impl Client {
     }
 }
 
-/// Returns true for the errors that a coordinator returns while it loads, or writes the markers of the last
+/// Returns true for the errors that a coordinator returns while it is loading or still writing the markers of the last
 /// transaction.
 fn is_retriable(error: i16) -> bool {
     [ErrorCode::CoordinatorLoadInProgress, ErrorCode::ConcurrentTransactions, ErrorCode::NotCoordinator]
@@ -207,10 +207,10 @@ async fn transactions_work_in_every_version() {
             let value = format!("version {version}");
             assert_eq!(client.produce(11, producer, 0, &value), [0; PARTITIONS as usize], "version {version}");
             assert_eq!(client.describe().transaction_state.as_str(), "Ongoing");
-            assert_eq!(client.read(1, READ_COMMITTED).0, committed, "the transaction is open");
+            assert_eq!(client.read(1, READ_COMMITTED).0, committed, "the open transaction should be invisible");
             let is_committed = version % 2 == 1;
             let next = client.end(version, producer, is_committed).unwrap();
-            // The epoch for the next transaction (KIP-890).
+            // EndTxn v5 bumps the epoch for the next transaction (KIP-890).
             let expected = if version == 5 { Producer { epoch: producer.epoch + 1, ..producer } } else { next };
             assert_eq!(next, expected);
             assert_eq!(client.until_complete(), if is_committed { "CompleteCommit" } else { "CompleteAbort" });
@@ -259,7 +259,11 @@ async fn a_second_producer_fences_the_first() {
         let second = client.init(4);
         assert!(second.id == first.id && second.epoch > first.epoch, "{first:?}, {second:?}");
         assert_eq!(client.read(0, READ_COMMITTED), (vec!["first".to_owned()], 1), "the transaction is aborted");
-        assert_eq!(client.end(1, first, true), Err(ErrorCode::InvalidProducerEpoch.code()), "an old client");
+        assert_eq!(
+            client.end(1, first, true),
+            Err(ErrorCode::InvalidProducerEpoch.code()),
+            "v1 predates PRODUCER_FENCED"
+        );
         assert_eq!(client.end(4, first, true), Err(ErrorCode::ProducerFenced.code()));
         let fenced = ErrorCode::InvalidProducerEpoch.code();
         assert_eq!(client.produce(11, first, 1, "late"), [fenced; PARTITIONS as usize]);
@@ -291,7 +295,7 @@ async fn a_transaction_continues_after_a_restart() {
         for partition in 0..PARTITIONS {
             assert_eq!(client.read(partition, READ_COMMITTED), (vec!["paid".to_owned()], 0));
         }
-        assert!(client.end(4, producer, true).is_ok(), "a client repeats the request until it has a response");
+        assert!(client.end(4, producer, true).is_ok(), "a retried EndTxn should succeed");
     })
     .await;
     second.stop().await.unwrap();

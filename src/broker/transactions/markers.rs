@@ -1,7 +1,7 @@
 //! Writes transaction markers to the leaders of their partitions (`TransactionMarkerChannelManager`).
 //!
 //! Markers for partitions that this broker leads are written at once. Those for another broker are sent in
-//! WriteTxnMarkers requests, one at a time: markers that arrive meanwhile share the next one.
+//! WriteTxnMarkers requests, one at a time: markers that arrive meanwhile are batched into the next request.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 
 use crate::node::Node;
 
-/// Limit for the partitions in one request. A single marker may have more.
+/// A request takes no more markers once it has this many partitions. Its last marker may exceed the limit.
 const MAX_PARTITIONS: usize = 10_000;
 
 /// Results by partition. A partition without an entry needs a retry.
@@ -71,7 +71,7 @@ impl MarkerSender {
         while let Some(written) = writes.join_next().await {
             match written {
                 Ok(written) => results.extend(written),
-                Err(error) => tracing::error!(%error, "the writing of transaction markers failed"),
+                Err(error) => tracing::error!(%error, "a task that writes transaction markers failed"),
             }
         }
         MarkerResults { id, producer, results }
@@ -132,8 +132,8 @@ async fn write_here(node: Arc<Node>, marker: WritableTxnMarker) -> Results {
     response.and_then(|response| by_producer(response).remove(&producer)).unwrap_or_default()
 }
 
-/// Sends a request to another broker. Returns `None` if there is no response, or the broker has been fenced: its
-/// partitions get other leaders.
+/// Sends a request to another broker. Returns `None` if there is no response, or as soon as the broker is fenced,
+/// because its partitions then get other leaders.
 async fn call(
     node: &Node,
     pool: &Pool,

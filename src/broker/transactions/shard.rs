@@ -11,7 +11,7 @@ use super::markers::MarkerSender;
 use crate::coordinators::{CoordinatorShard, EncodedRecord, ShardEffect};
 use crate::node::Node;
 
-/// Requests with more partitions than this are decided on blocking threads.
+/// Requests with more partitions than this are handled on a blocking thread.
 const MANY_PARTITIONS: usize = 1000;
 
 /// Work that needs other nodes.

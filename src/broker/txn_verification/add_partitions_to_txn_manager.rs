@@ -26,7 +26,7 @@ use crate::text::{text, topic_name};
 type Verified = Result<BTreeMap<TopicPartition, ErrorCode>, ErrorCode>;
 type Unverified = UnverifiedTransaction<oneshot::Sender<Verified>>;
 
-/// Pending verifications, queued by the broker that hosts their transaction coordinator.
+/// Pending verifications, with one queue for each broker that hosts transaction coordinators.
 #[derive(Default)]
 pub struct AddPartitionsToTxnManager {
     coordinators: Mutex<BTreeMap<NodeId, Arc<CoordinatorBroker>>>,
@@ -40,7 +40,7 @@ struct CoordinatorBroker {
 }
 
 impl AddPartitionsToTxnManager {
-    /// Asks the coordinator of a transaction whether it is open and includes the partitions. With `adds_partitions` the
+    /// Asks the coordinator whether a transaction is open and includes the partitions. With `adds_partitions` the
     /// coordinator adds them. Waits for an earlier request to the same broker, if there is one.
     ///
     /// # Errors
@@ -139,7 +139,7 @@ fn errors_by_transaction(
     let code = |code| ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
     match code(response.error_code) {
         ErrorCode::None => {}
-        // This broker lacks the permission, not the client, so do not pass the error on.
+        // It is this broker, not the client, that lacks the permission, so do not pass the error on.
         ErrorCode::ClusterAuthorizationFailed => return Err(ErrorCode::InvalidTxnState),
         error => return Err(error),
     }

@@ -40,7 +40,7 @@ async fn an_older_peer_gets_requests_in_its_own_version() {
     let response = DescribeQuorumResponse::default().with_topics(vec![topic]);
     let served = async {
         let request = peer.request().await;
-        assert_eq!((request.key, request.version), (18, 0), "ApiVersions 0");
+        assert_eq!((request.key, request.version), (18, 0), "the first request should be ApiVersions v0");
         peer.send(&api_versions(request, &[(DescribeQuorumRequest::KEY, 0, 1)])).await;
         let request = peer.request().await;
         assert_eq!((request.key, request.version), (DescribeQuorumRequest::KEY, 1));
@@ -64,7 +64,7 @@ async fn without_negotiation_the_first_request_is_sent_at_once() {
 }
 
 #[tokio::test]
-async fn a_late_response_is_skipped_after_its_deadline() {
+async fn a_response_that_misses_its_deadline_is_skipped() {
     let (mut connection, mut peer) = connected(&Peer::bind()).await;
     let request = AllocateProducerIdsRequest::default();
     tokio::time::pause();
@@ -79,7 +79,7 @@ async fn a_late_response_is_skipped_after_its_deadline() {
 }
 
 #[tokio::test]
-async fn a_response_to_another_request_breaks_the_connection() {
+async fn a_wrong_correlation_id_breaks_the_connection() {
     let (mut connection, mut peer) = connected(&Peer::bind()).await;
     let request = AllocateProducerIdsRequest::default();
     let out_of_order = async {
@@ -93,7 +93,7 @@ async fn a_response_to_another_request_breaks_the_connection() {
 }
 
 #[tokio::test]
-async fn the_idle_timeout_ends_a_silent_call_and_not_a_slow_response() {
+async fn the_idle_timeout_expires_for_a_silent_peer_but_not_for_a_slow_one() {
     let (mut connection, mut peer) = connected(&Peer::bind()).await;
     let request = AllocateProducerIdsRequest::default();
     let second = Duration::from_secs(1);

@@ -15,7 +15,7 @@ async fn call(pool: &Pool, to: &Address) -> std::io::Result<i64> {
     Ok(response.producer_id_start.0)
 }
 
-/// Sends several requests at once, each over a new connection. Returns the peer's sides.
+/// Sends several requests at once, each over a new connection. Returns the peer's side of each connection.
 async fn call_at_once(pool: &Arc<Pool>, peer: &Peer, n: usize) -> Vec<PeerConnection> {
     let start = |_| {
         let (pool, to) = (Arc::clone(pool), peer.address.clone());
@@ -43,7 +43,7 @@ async fn an_idle_connection_is_reused_while_the_address_is_the_same() {
     assert_eq!(response.unwrap(), 1);
     assert_eq!(tokio::join!(call(&pool, &peer.address), connection.serve_one(2)).0.unwrap(), 2);
     assert_eq!(tokio::join!(call(&pool, &moved.address), moved.serve_one(3)).0.unwrap(), 3);
-    assert!(pool.take(&peer.address, monotonic()).is_none(), "the node has moved");
+    assert!(pool.take(&peer.address, monotonic()).is_none(), "the connection to the old address should be closed");
 }
 
 #[tokio::test]

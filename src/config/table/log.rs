@@ -1,4 +1,4 @@
-//! Logs on disk: directories, rolling, retention, flushing, timestamps. Topics can override most of them.
+//! Logs on disk: directories, rolling, retention, flushing, timestamps. Topics can override most of these keys.
 
 use crate::key::keys;
 use crate::validator::{Validator, any, at_least};

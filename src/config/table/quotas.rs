@@ -26,7 +26,7 @@ keys! {
 }
 
 keys! {
-    /// Replication throttles, which only AlterConfigs can set, not a file (`QuotaConfig.brokerQuotaConfigs`).
+    /// Replication throttles, which can only be set dynamically (`QuotaConfig.brokerQuotaConfigs`).
     pub(crate) BROKER_DYNAMIC;
     "leader.replication.throttled.rate" Long "9223372036854775807" at_least(0), Medium ClusterWide,
         "Maximum rate at which this broker, as a leader, sends data for throttled replicas, in bytes per second.";

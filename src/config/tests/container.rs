@@ -37,7 +37,7 @@ fn variables_override_the_mounted_file() {
 }
 
 #[test]
-fn without_variables_and_file_it_is_a_single_node_for_clients_on_the_host() {
+fn the_default_without_variables_or_a_file_is_a_single_node() {
     for mounted in ["", " \n \n"] {
         let config = NodeConfig::from_settings(settings(&[("HOME", "/")], mounted).unwrap()).unwrap();
         assert!(config.is_broker && config.is_controller);
@@ -55,7 +55,7 @@ fn listeners_are_derived_from_advertised_ones() {
     assert_eq!(found["listeners"], "INTERNAL://0.0.0.0:19092,PLAINTEXT://0.0.0.0:9092");
 }
 
-/// The variables of Testcontainers for images before Kafka 4, which start a ZooKeeper in the same container.
+/// Testcontainers sets these variables for images before Kafka 4, where it runs ZooKeeper in the same container.
 #[test]
 fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
     let of = |zookeeper| {
@@ -75,6 +75,6 @@ fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
     assert_eq!(found["controller.quorum.voters"], "7@127.0.0.1:9094");
     let config = NodeConfig::from_settings(found).unwrap();
     assert!(config.is_broker && config.is_controller);
-    // Brokers that share a ZooKeeper must not become clusters of their own.
+    // Brokers that share a ZooKeeper must be rejected, or each would become a separate cluster.
     assert!(of("zookeeper:2181").unwrap_err().to_string().contains("ZooKeeper at zookeeper:2181 is not supported"));
 }

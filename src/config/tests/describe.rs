@@ -12,13 +12,14 @@ fn settings(pairs: &[(&str, &str)]) -> Settings {
     pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
 }
 
-/// Returns the broker of the fixtures: its file, dynamic defaults of all brokers, and its own dynamic configs.
+/// Returns the configuration of the broker that the fixtures were recorded from, including its dynamic configs.
 fn node() -> NodeConfig {
-    let node = NodeConfig::from_text(include_str!("../fixtures/server.properties"), &[]).expect("valid");
+    let node =
+        NodeConfig::from_text(include_str!("../fixtures/server.properties"), &[]).expect("the config should be valid");
     let cluster =
         settings(&[("log.retention.ms", "2000000"), ("message.max.bytes", "2000000"), ("min.insync.replicas", "1")]);
     let broker = settings(&[("log.retention.ms", "3000000"), ("leader.replication.throttled.rate", "1000000")]);
-    let (node, ignored) = node.with_dynamic(&cluster, &broker).expect("valid");
+    let (node, ignored) = node.with_dynamic(&cluster, &broker).expect("the config should be valid");
     assert_eq!(ignored, [""; 0]);
     node
 }
@@ -44,7 +45,7 @@ fn check(resource: Resource<'_>, kafkas: &str) {
 
 #[track_caller]
 fn check_of(node: &NodeConfig, resource: Resource<'_>, kafkas: &str) {
-    let ours: Vec<String> = describe(node, resource).expect("valid").iter().map(line).collect();
+    let ours: Vec<String> = describe(node, resource).expect("describe should succeed").iter().map(line).collect();
     for (ours, kafkas) in ours.iter().zip(kafkas.lines()) {
         assert_eq!(ours, kafkas);
     }
@@ -57,10 +58,13 @@ fn a_broker_is_described() {
 }
 
 #[test]
-fn a_broker_with_passwords_and_listener_overrides() {
-    let node = NodeConfig::from_text(include_str!("../fixtures/secured.properties"), &[]).expect("valid");
-    let dynamic = parse_properties(include_str!("../fixtures/secured-dynamic.properties")).expect("valid");
-    let (node, _) = node.with_dynamic(&Settings::new(), &dynamic.into_iter().collect()).expect("valid");
+fn a_broker_with_passwords_and_listener_overrides_is_described() {
+    let node =
+        NodeConfig::from_text(include_str!("../fixtures/secured.properties"), &[]).expect("the config should be valid");
+    let dynamic =
+        parse_properties(include_str!("../fixtures/secured-dynamic.properties")).expect("the fixture should parse");
+    let (node, _) =
+        node.with_dynamic(&Settings::new(), &dynamic.into_iter().collect()).expect("the config should be valid");
     check_of(&node, Resource::Broker, include_str!("../fixtures/describe-broker-secured.tsv"));
 }
 
@@ -135,7 +139,7 @@ fn attempt(node: &NodeConfig, kind: &str, name: &str, changes: &str) -> Result<(
 fn invalid_changes_are_rejected_with_kafkas_messages() {
     let node = node();
     for line in include_str!("../fixtures/refusals.tsv").lines() {
-        let (tried, kafkas) = line.split_once('\t').expect("two columns");
+        let (tried, kafkas) = line.split_once('\t').expect("each fixture line should contain a tab");
         let mut parts = tried.splitn(3, '|');
         let [kind, name, changes] = std::array::from_fn(|_| parts.next().unwrap_or_default());
         let ours = match attempt(&node, kind, name, changes) {

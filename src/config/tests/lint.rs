@@ -1,4 +1,4 @@
-//! Findings in a `server.properties`.
+//! The problems that `lint` finds in a `server.properties`.
 
 use config::{Environment, lint, parse_properties};
 use expect_test::expect;
@@ -20,7 +20,7 @@ fn findings(more: &str) -> String {
         "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.voters=1@localhost:9093\n\
          listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n{more}"
     );
-    let found = lint(&parse_properties(&text).expect("no escapes"), &NoEnvironment);
+    let found = lint(&parse_properties(&text).expect("the properties should parse"), &NoEnvironment);
     let line = |it: config::Finding| format!("{:?} {}: {}\n", it.kind, it.key.unwrap_or_default(), it.message);
     found.into_iter().map(line).collect()
 }
@@ -42,7 +42,7 @@ fn each_finding_names_the_key_and_the_reason() {
 }
 
 #[test]
-fn contradictions_come_last() {
+fn a_contradiction_between_settings_is_reported_without_a_key() {
     let found = findings("inter.broker.listener.name=INTERNAL\n");
     assert!(found.starts_with("Invalid : "), "{found}");
     assert_eq!(findings(""), "");

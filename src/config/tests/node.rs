@@ -19,7 +19,7 @@ fn node(text: &str) -> Result<NodeConfig, config::ConfigError> {
 
 #[test]
 fn a_single_node_needs_no_configuration_file() {
-    let node = node("").expect("the preset is valid");
+    let node = node("").expect("the preset should be valid");
     assert!(node.is_broker && node.is_controller && node.unknown_keys().is_empty());
     assert_eq!((node.node_id.0, node.metadata_log_dir.as_str()), (1, "./ottla-data"));
     let shown: Vec<String> =
@@ -37,38 +37,41 @@ fn a_single_node_needs_no_configuration_file() {
 #[test]
 fn configurations_are_accepted_and_rejected_as_by_apache_kafka() {
     for line in include_str!("../fixtures/rules.tsv").lines() {
-        let (changes, kafkas) = line.split_once('\t').expect("two columns");
+        let (changes, kafkas) = line.split_once('\t').expect("each fixture line should contain a tab");
         let ours = node(changes).map(|_| "accepted".to_owned()).unwrap_or_else(|e| e.plain());
         assert_eq!(ours, kafkas, "{changes}");
     }
 }
 
 #[test]
-fn topics_inherit_broker_defaults_in_their_own_units() {
-    let node = node("log.retention.minutes=5 log.roll.hours=2 log.flush.scheduler.interval.ms=7").expect("valid");
+fn topics_inherit_broker_defaults_converted_to_milliseconds() {
+    let node = node("log.retention.minutes=5 log.roll.hours=2 log.flush.scheduler.interval.ms=7")
+        .expect("the config should be valid");
     let topic = TopicConfig::new(&node, &pairs("max.message.bytes=9 cleanup.policy=compact max.compaction.lag.ms=50"))
-        .expect("valid");
+        .expect("the config should be valid");
     assert_eq!((topic.retention_ms, topic.segment_ms, topic.flush_ms), (300_000, 7_200_000, 7));
     assert_eq!((topic.max_message_bytes, topic.compact, topic.delete, topic.max_segment_ms()), (9, true, false, 50));
-    let (node, _) = node.with_dynamic(&pairs("log.retention.ms=-7"), &pairs("log.roll.ms=30")).expect("valid");
-    let topic = TopicConfig::new(&node, &Settings::new()).expect("valid");
+    let (node, _) =
+        node.with_dynamic(&pairs("log.retention.ms=-7"), &pairs("log.roll.ms=30")).expect("the config should be valid");
+    let topic = TopicConfig::new(&node, &Settings::new()).expect("the config should be valid");
     assert_eq!((topic.retention_ms, topic.segment_ms), (-1, 30));
 }
 
 #[test]
 fn unusable_dynamic_configs_are_ignored() {
-    let node = node("").expect("valid");
+    let node = node("").expect("the config should be valid");
     let cluster = pairs("num.io.threads=3 listeners=PLAINTEXT://:1 log.segment.bytes=x max.connections=5");
     let broker = pairs("num.io.threads=4 node.id=9 ssl.keystore.type=PEM group.consumer.assignment.interval.ms=99999");
-    let (node, ignored) = node.with_dynamic(&cluster, &broker).expect("valid");
+    let (node, ignored) = node.with_dynamic(&cluster, &broker).expect("the config should be valid");
     assert_eq!(ignored, ["listeners", "log.segment.bytes", "node.id", "ssl.keystore.type"]);
     assert_eq!((node.value("num.io.threads"), node.socket.max_connections), (Some(&config::Value::Whole(4)), 5));
-    assert_eq!(node.groups.consumer_assignment_interval_ms, 15_000, "kept within its bounds");
+    assert_eq!(node.groups.consumer_assignment_interval_ms, 15_000, "the interval should be clamped to its maximum");
 }
 
 #[test]
 fn unknown_keys_are_reported_with_a_suggestion() {
-    let node = node("log.retention.hour=5 my.plugin=1 listener.name.x.ssl.keystore.type=PEM").expect("valid");
+    let node = node("log.retention.hour=5 my.plugin=1 listener.name.x.ssl.keystore.type=PEM")
+        .expect("the config should be valid");
     assert_eq!(
         node.unknown_keys(),
         [("log.retention.hour".to_owned(), Hint::Similar("log.retention.hours")), ("my.plugin".to_owned(), Hint::None)]
@@ -78,7 +81,7 @@ fn unknown_keys_are_reported_with_a_suggestion() {
 #[test]
 fn overrides_win_over_the_file() {
     let file = "process.roles=broker,controller\nnode.id=1\nlisteners=PLAINTEXT://:0,CONTROLLER://:0\ncontroller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@localhost:9093\nnum.partitions=2\n";
-    let node = NodeConfig::from_text(file, &["num.partitions=3".to_owned()]).expect("valid");
+    let node = NodeConfig::from_text(file, &["num.partitions=3".to_owned()]).expect("the config should be valid");
     assert_eq!((node.topics.num_partitions, node.voters.len()), (3, 1));
     assert_eq!(node.listeners.advertised_controller.first().and_then(|l| l.host.as_deref()), Some("localhost"));
 }
@@ -97,7 +100,7 @@ fn assignors_are_given_by_name_or_class() {
 
 #[test]
 fn group_overrides_stay_within_the_brokers_bounds() {
-    let node = node("group.consumer.max.session.timeout.ms=50000").expect("valid");
+    let node = node("group.consumer.max.session.timeout.ms=50000").expect("the config should be valid");
     let bounded = |value| config::bounded_group_value(&node, "consumer.session.timeout.ms", value);
     assert_eq!([1, 46_000, 60_000].map(bounded), [45_000, 46_000, 50_000]);
     assert_eq!(config::bounded_group_value(&node, "share.isolation.level", 7), 7);
@@ -110,7 +113,7 @@ fn the_keys_of_a_listener_are_checked_like_those_of_the_node() {
         let error = node(&setting).unwrap_err().to_string();
         assert!(error.contains(setting.split('=').next().unwrap()), "{error}");
     }
-    let node = node("listener.name.external.ssl.enabled.protocols=TLSv1.2").expect("valid");
+    let node = node("listener.name.external.ssl.enabled.protocols=TLSv1.2").expect("the config should be valid");
     let protocols = node.listener_value("EXTERNAL", "ssl.enabled.protocols");
     assert_ne!(protocols, node.value("ssl.enabled.protocols"));
 }
@@ -119,7 +122,10 @@ fn the_keys_of_a_listener_are_checked_like_those_of_the_node() {
 fn a_dynamic_config_that_breaks_a_rule_does_not_affect_the_others() {
     let cluster = pairs("min.insync.replicas=2 max.connections.per.ip=0");
     let broker = pairs("cordoned.log.dirs=/typo max.connections.per.ip.overrides=127.0.0.1:5");
-    let (node, ignored) = node("").expect("valid").with_dynamic(&cluster, &broker).expect("valid");
+    let (node, ignored) = node("")
+        .expect("the config should be valid")
+        .with_dynamic(&cluster, &broker)
+        .expect("the config should be valid");
     assert_eq!(ignored, ["cordoned.log.dirs"]);
     assert_eq!((node.topics.min_insync_replicas, node.socket.max_connections_per_ip), (2, 0));
 }

@@ -11,7 +11,7 @@ fn unquote(text: &str) -> String {
 }
 
 #[test]
-fn files_read_as_in_java() {
+fn files_are_parsed_as_in_java() {
     for line in include_str!("../fixtures/properties.tsv").lines() {
         let (file, expected) = line.rsplit_once("\t[").unwrap_or((line, ""));
         let read: String = parse_properties(&unquote(file))

@@ -20,7 +20,7 @@ fn row(scope: &str, key: &Key) -> String {
 }
 
 #[test]
-fn every_row_is_that_of_apache_kafka() {
+fn every_key_matches_apache_kafkas_declaration() {
     let broker = keys(Scope::Broker).map(|k| row("broker", k));
     let dynamic = dynamic_only().map(|k| row("broker-dynamic", k));
     let topic = keys(Scope::Topic).map(|k| row("topic", k));
@@ -35,7 +35,7 @@ fn every_row_is_that_of_apache_kafka() {
 }
 
 #[test]
-fn every_default_is_a_value_of_its_key() {
+fn every_default_is_valid_for_its_key() {
     for key in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics].into_iter().flat_map(keys) {
         if let Default::Is(text) = key.default {
             assert_eq!(key.parse(text).map(|v| v.to_string()).as_deref(), Ok(text), "{}", key.name);

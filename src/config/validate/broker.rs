@@ -11,7 +11,7 @@ use crate::{AlterConfigError, ConfigError, NodeConfig, TopicConfig, order};
 /// (`DynamicBrokerConfig.validate`), by applying them to a copy of this node's configuration.
 ///
 /// # Errors
-/// `INVALID_REQUEST`, as from Kafka's brokers (KAFKA-13609).
+/// `INVALID_REQUEST`, the code that Kafka's brokers return (KAFKA-13609).
 pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bool) -> Result<(), AlterConfigError> {
     validate_broker_dynamic(new, per_broker)?;
     let mut layers = node.layers().clone();
@@ -32,7 +32,7 @@ pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bo
 /// validator. Unknown names are accepted, as plug-ins may define them.
 ///
 /// # Errors
-/// `INVALID_REQUEST`, as from Kafka's brokers (KAFKA-13609).
+/// `INVALID_REQUEST`, the code that Kafka's brokers return (KAFKA-13609).
 pub fn validate_broker_dynamic(new: &Settings, per_broker: bool) -> Result<(), AlterConfigError> {
     let found = Misplaced::of(new.keys().map(String::as_str), per_broker);
     reject_names(found.read_only, "Cannot update these configs dynamically")?;

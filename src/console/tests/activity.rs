@@ -5,7 +5,7 @@ use tools::queries::ToolError;
 
 use super::*;
 
-/// Joins a group as its only member, and leaves it. The coordinator may have to start first.
+/// Joins a group as its only member, and leaves it. Retries the join until the coordinator is available.
 async fn join_and_leave(cluster: &mut Cluster) -> Result<(), ToolError> {
     let text = StrBytes::from_static_str;
     let request = ConsumerGroupHeartbeatRequest::default()
@@ -35,6 +35,6 @@ async fn pages_say_who_writes_and_why_a_group_rebalanced() {
     let (_, page) = get(&console, request("/group", &[("name", "billing")], None)).await;
     let section = page.split("Why it rebalanced").nth(1).unwrap();
     let (left, joined) = (section.find("<td>left</td>"), section.find("<td>joined; topics: orders</td>"));
-    assert!(left.is_some() && left < joined, "the newest come first: {section}");
+    assert!(left.is_some() && left < joined, "the newest event should come first: {section}");
     running.stop().await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! The pages of replication, its history, and the controllers.
+//! The Replication, Changes and Controllers pages.
 
 use super::*;
 
@@ -18,7 +18,7 @@ async fn the_history_has_brokers_controllers_and_partitions() {
     let (_, page) = get(&console, request("/changes", &[], None)).await;
     let found = ["Created", "orders-0", "Broker 1 was unfenced", "Broker 1 registered", "Controller 1 became active"]
         .map(|text| page.find(text));
-    assert!(found.is_sorted() && found[0].is_some(), "the latest come first: {found:?} {page}");
+    assert!(found.is_sorted() && found[0].is_some(), "the latest change should come first: {found:?} {page}");
     let (_, page) = get(&console, request("/changes", &[("name", "orders")], None)).await;
     assert!(page.contains("orders-0") && !page.contains("Broker 1"), "{page}");
     let (status, page) = get(&console, request("/controllers", &[], None)).await;

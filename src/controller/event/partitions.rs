@@ -22,7 +22,7 @@ pub struct NewIsr {
     pub partition: PartitionIndex,
     /// The leader epoch in which the broker leads the partition.
     pub leader_epoch: LeaderEpoch,
-    /// The partition epoch that the broker knows.
+    /// The latest partition epoch that the broker has seen.
     pub partition_epoch: PartitionEpoch,
     /// The in-sync replicas with their broker epochs; an epoch is -1 if the leader does not know it (KIP-903).
     pub isr: Vec<(NodeId, BrokerEpoch)>,

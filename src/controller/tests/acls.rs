@@ -36,7 +36,7 @@ fn delete(script: &mut Script, name: Option<&str>, operation: AclOperation) {
 }
 
 #[test]
-fn acls_are_created_once() {
+fn duplicate_acls_are_created_only_once() {
     let mut script = old_cluster(1, 29);
     let read = acl("t", AclOperation::Read);
     create(&mut script, "create", 1, vec![read.clone(), read.clone(), acl("u", AclOperation::Write)]);

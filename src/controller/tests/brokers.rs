@@ -163,12 +163,12 @@ fn unclean_leaders_are_elected_only_where_allowed() {
     script.text();
     send(
         &mut script,
-        "lost everything",
+        "unclean restart",
         Event::RegisterBroker(RegisterBroker { incarnation: id(9), ..registration(1) }),
     );
     send_heartbeat(&mut script, 2);
     expect![[r#"
-        > lost everything
+        > unclean restart
         + PartitionChangeRecord { partition_id: 0, topic_id: AgICAgICAgICAgICAgICAg, isr: [], leader: -1, last_known_elr: [1] }
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [], leader: -1, last_known_elr: [1] }
         + RegisterBrokerRecord { broker_id: 1, incarnation_id: CQkJCQkJCQkJCQkJCQkJCQ, broker_epoch: 23, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 30 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 1 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }

@@ -86,7 +86,7 @@ fn preferred_leaders_are_elected_periodically() {
     alter_isr(&mut script, 2, wanted);
     script.text();
     pass_seconds(&mut script, 299, &[1, 2, 3]);
-    assert_eq!(written_records(&mut script), "", "no election before five minutes have passed");
+    assert_eq!(written_records(&mut script), "", "there should be no election in the first five minutes");
     pass_seconds(&mut script, 1, &[1, 2, 3]);
     expect![[r#"
         tick

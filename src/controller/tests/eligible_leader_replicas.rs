@@ -7,8 +7,8 @@ use crate::*;
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// Returns a cluster of brokers 1 to 3 with `t-0` on all of them, `min.insync.replicas=2`, and no leader: 2 and 3 are
-/// eligible.
+/// Returns a cluster of brokers 1 to 3 with `t-0` on all of them, `min.insync.replicas=2`, and no leader. Brokers 2 and
+/// 3 are in the ELR.
 fn without_leader() -> Script {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
@@ -25,7 +25,7 @@ fn partition_changes(script: &mut Script) -> String {
 }
 
 #[test]
-fn a_partition_without_a_leader_keeps_its_elr_when_the_topic_changes() {
+fn a_partition_without_a_leader_keeps_its_elr_when_the_topics_min_isr_changes() {
     let mut script = without_leader();
     send(&mut script, "set", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
     send(&mut script, "delete", alter(2, "t", &[(MIN_ISR, 1, None)]));
@@ -81,15 +81,15 @@ fn the_elr_is_kept_while_the_isr_is_still_below_its_minimum() {
     fence(&mut script, 2);
     fence(&mut script, 3);
     script.text();
-    for (title, min_isr) in [("more", "3"), ("fewer, but not enough", "2"), ("enough", "1")] {
+    for (title, min_isr) in [("raise to 3", "3"), ("lower to 2", "2"), ("lower to 1", "1")] {
         send(&mut script, title, alter(2, "t", &[(MIN_ISR, 0, Some(min_isr))]));
     }
     expect![[r#"
-        more
+        raise to 3
         + ConfigRecord { resource_type: 2, resource_name: "t", name: "min.insync.replicas", value: "3" }
-        fewer, but not enough
+        lower to 2
         + ConfigRecord { resource_type: 2, resource_name: "t", name: "min.insync.replicas", value: "2" }
-        enough
+        lower to 1
         + ConfigRecord { resource_type: 2, resource_name: "t", name: "min.insync.replicas", value: "1" }
         + ClearElrRecord { topic_name: "t" }
     "#]]

@@ -71,7 +71,7 @@ fn invalid_levels_are_rejected() {
         &[("metadata.version", 16, Upgrade)],
         &[("kraft.version", 0, SafeDowngrade)],
         &[("group.version", 1, Upgrade), ("eligible.leader.replicas.version", 1, Upgrade)],
-        &[("metadata.version", 18, SafeDowngrade)], // Nothing changed from 18 to 22.
+        &[("metadata.version", 18, SafeDowngrade)], // Allowed: levels 18 to 22 have the same metadata format.
     ] {
         update(&mut script, updates);
     }
@@ -134,7 +134,7 @@ fn every_node_must_support_the_level() {
         kraft_version: 1,
         voters: vec![NodeId(1), NodeId(3), NodeId(4)],
     };
-    send(&mut script, "a voter is away", Event::UpdateFeatures(request));
+    send(&mut script, "update with an unregistered voter", Event::UpdateFeatures(request));
     expect![[r#"
         > update
         < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "The update failed for all features since the following feature had an error: Invalid update version 1 for feature streams.version. Broker 2 does not support this feature.")) }
@@ -149,13 +149,13 @@ fn every_node_must_support_the_level() {
         > update
         + FeatureLevelRecord { name: "group.version", feature_level: 1 }
         < Reply { to: Token(7), body: UpdateFeatures(Ok(())) }
-        > a voter is away
+        > update with an unregistered voter
         < Reply { to: Token(7), body: UpdateFeatures(Err(INVALID_UPDATE_VERSION "The update failed for all features since the following feature had an error: Invalid update version 0 for feature share.version. controller 4 has not registered, and may not support this feature")) }
     "#]].assert_eq(&script.text());
 }
 
 #[test]
-fn an_old_cluster_has_neither_directories_nor_controllers() {
+fn an_old_metadata_version_supports_neither_directory_assignment_nor_controller_registration() {
     let mut script = old_cluster(2, 14);
     send(&mut script, "create", create(vec![assigned("t", 1, &[(0, &[1, 2])])]));
     let request = RegisterController { controller: NodeId(3), incarnation: id(3), endpoints: vec![], features: vec![] };

@@ -119,7 +119,8 @@ fn partition_change_records_are_those_of_apache_kafka() {
     for text in all.lines() {
         let (given, kafka) = text.split_once(" => ").unwrap();
         let line = Line(given.split(' ').map(|it| it.split_once('=').unwrap()).collect());
-        // Skip a state that Kafka cannot reach: it clears the ELR when `min.insync.replicas` is lowered to 1.
+        // Skip a state that Kafka cannot reach: several ELR members with `min.insync.replicas=1`. Kafka clears the ELR
+        // when that config is lowered to 1.
         if line.number("min") == 1 && line.0["isr"] == "-" && line.0["elr"].contains(',') {
             continue;
         }

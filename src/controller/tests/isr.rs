@@ -44,13 +44,13 @@ fn an_isr_shrinks_and_grows() {
 }
 
 #[test]
-fn an_unclean_leader_has_recovered() {
+fn an_uncleanly_elected_leader_reports_its_recovery() {
     let mut script = cluster(1);
     send(&mut script, "", create(vec![topic("t", 1, 1, 1)]));
     go_silent(&mut script, 1);
     send(&mut script, "", Event::RegisterBroker(RegisterBroker { incarnation: id(9), ..registration(1) }));
     send_heartbeat(&mut script, 1);
-    assert!(partition(script.shard.latest(), "t", 0).recovering, "restarted uncleanly");
+    assert!(partition(script.shard.latest(), "t", 0).recovering, "an unclean restart should start a recovery");
     script.text();
     let wanted = NewIsr { recovering: false, ..new_isr(&script, &[1]) };
     alter_isr(&mut script, 1, wanted);
@@ -110,7 +110,7 @@ fn invalid_isrs_are_rejected() {
         NewIsr { partition_epoch: PartitionEpoch(partition_epoch.0 - 1), ..good.clone() },
         NewIsr { recovering: true, ..good.clone() },
         NewIsr { isr: vec![], ..good.clone() },
-        new_isr(&script, &[1, 2, 3]), // Fenced.
+        new_isr(&script, &[1, 2, 3]), // Broker 3 is fenced.
         good.clone(),                 // Nothing changes.
     ];
     for case in cases {

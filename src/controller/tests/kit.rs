@@ -143,7 +143,7 @@ pub(super) fn create(topics: Vec<NewTopic>) -> Event {
     Event::CreateTopics(CreateTopics { topics, validate_only: false, seed: 1 })
 }
 
-/// Returns an IncrementalAlterConfigs event; `ops` are key, operation, value.
+/// Returns an IncrementalAlterConfigs event; each entry of `ops` is (key, operation, value).
 pub(super) fn alter(kind: i8, name: &str, ops: &[(&str, i8, Option<&str>)]) -> Event {
     let change = |(name, operation, value): &(&str, i8, Option<&str>)| ConfigChange {
         name: (*name).into(),
@@ -185,13 +185,13 @@ pub(super) fn written_records(script: &mut Script) -> String {
     steps.map(shown).collect::<Vec<String>>().join("")
 }
 
-/// Creates the topic `t` with these replicas and `min.insync.replicas=2`.
+/// Returns an event that creates the topic `t` with these replicas and `min.insync.replicas=2`.
 pub(super) fn create_with_min_isr_2(n: u8, assignments: &[(i32, &[i32])]) -> Event {
     let configs = vec![("min.insync.replicas".to_owned(), Some("2".to_owned()))];
     create(vec![NewTopic { configs, ..assigned("t", n, assignments) }])
 }
 
-/// Returns a new ISR for `t-0`, with its current epochs.
+/// Returns a new ISR for `t-0`, with the partition's current epochs.
 pub(super) fn new_isr(script: &Script, isr: &[i32]) -> NewIsr {
     let now = partition(script.shard.latest(), "t", 0);
     NewIsr {

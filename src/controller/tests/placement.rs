@@ -45,7 +45,7 @@ fn leaders_and_followers_are_spread_evenly() {
     let replicas = count(all.iter().flatten().copied());
     assert!(replicas.values().all(|n| (40..=80).contains(n)), "{replicas:?}");
     let followers: BTreeSet<_> = all.iter().filter(|it| it[0] == 1).map(|it| it[1..].to_vec()).collect();
-    assert!(followers.len() > 3, "not always the same followers: {followers:?}");
+    assert!(followers.len() > 3, "the followers should vary: {followers:?}");
 }
 
 #[test]
@@ -65,13 +65,13 @@ fn a_fenced_broker_gets_replicas_last_and_never_leads() {
     let mut script = racks(&[(1, ""), (2, ""), (3, "")]);
     fence(&mut script, 3);
     for replicas in placed(&mut script, 20, 2) {
-        assert!(!replicas.contains(&3), "unfenced brokers are preferred: {replicas:?}");
+        assert!(!replicas.contains(&3), "unfenced brokers should be preferred: {replicas:?}");
     }
     for replicas in placed(&mut script, 20, 3) {
         assert_eq!(replicas[2], 3, "{replicas:?}");
     }
     let name = script.shard.latest().topics().last().unwrap().name.to_string();
-    assert_eq!(partition(script.shard.latest(), &name, 0).isr.len(), 2, "not in sync while it is fenced");
+    assert_eq!(partition(script.shard.latest(), &name, 0).isr.len(), 2, "the ISR should omit the fenced broker");
     // A rack whose brokers are all fenced gets replicas, but no leaders.
     let mut script = racks(&[(1, "a"), (2, "a"), (3, "B"), (4, "B")]);
     for replicas in placed(&mut script, 20, 2) {
@@ -89,7 +89,7 @@ fn a_broker_in_controlled_shutdown_gets_no_new_replicas() {
     send(&mut script, "create", create(vec![topic("big", 98, 1, 3)]));
     assert!(script.text().contains("because only 2 broker(s) are registered"));
     fence(&mut script, 3);
-    assert!(placed(&mut script, 1, 3)[0][2] == 3, "placed like any other fenced broker");
+    assert!(placed(&mut script, 1, 3)[0][2] == 3, "once fenced, broker 3 should get replicas again");
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn new_partitions_are_placed_over_all_brokers() {
     script.text();
     fence(&mut script, 1);
     send(&mut script, "more", more(45, Some(&[&[1, 2, 3]])));
-    assert_eq!(partition(script.shard.latest(), "t", 44).leader, NodeId(2), "the first active replica leads");
+    assert_eq!(partition(script.shard.latest(), "t", 44).leader, NodeId(2), "the first active replica should lead");
     send(&mut script, "more", more(46, Some(&[&[1, 2]])));
     let text = script.text();
     assert!(text.contains("not consistent with previous partitions, which have 3 replica(s)."), "{text}");

@@ -1,5 +1,5 @@
-//! Random histories. The image stays consistent, no clean election loses committed records, and every reassignment
-//! ends.
+//! Runs random sequences of events, and checks that the image stays consistent, no clean election loses committed
+//! records, and every reassignment ends.
 
 mod model_of_logs;
 
@@ -175,25 +175,38 @@ fn event(script: &mut Script, step: Step, seed: u8) -> Option<Event> {
 fn check(before: &Image, after: &Image) {
     let mut ids = BTreeSet::new();
     for topic in after.topics() {
-        assert!(ids.insert(topic.id), "ids are unique");
+        assert!(ids.insert(topic.id), "topic ids should be unique");
         for (index, now) in &topic.partitions {
             let at = format!("{}-{index}: {now:?}", topic.name);
-            assert!(now.leader == NodeId::NONE || now.isr.contains(&now.leader), "the leader is in sync: {at}");
-            assert!(now.isr.iter().chain(&now.elr).all(|id| now.replicas.contains(id)), "only replicas: {at}");
-            assert!(now.isr.iter().all(|id| !now.elr.contains(id)), "in sync or eligible, not both: {at}");
-            assert!(!now.recovering || now.isr.len() <= 1, "a leader recovers alone: {at}");
+            assert!(now.leader == NodeId::NONE || now.isr.contains(&now.leader), "the leader should be in sync: {at}");
+            assert!(
+                now.isr.iter().chain(&now.elr).all(|id| now.replicas.contains(id)),
+                "ISR and ELR members should be replicas: {at}"
+            );
+            assert!(now.isr.iter().all(|id| !now.elr.contains(id)), "the ISR and the ELR should be disjoint: {at}");
+            assert!(!now.recovering || now.isr.len() <= 1, "a recovering leader should be alone in the ISR: {at}");
             let moving = now.adding_replicas.iter().chain(&now.removing_replicas);
-            assert!(moving.clone().all(|id| now.replicas.contains(id)), "only replicas move: {at}");
-            assert_eq!(now.replicas.iter().collect::<BTreeSet<_>>().len(), now.replicas.len(), "no duplicates: {at}");
+            assert!(
+                moving.clone().all(|id| now.replicas.contains(id)),
+                "brokers being added or removed should be replicas: {at}"
+            );
+            assert_eq!(
+                now.replicas.iter().collect::<BTreeSet<_>>().len(),
+                now.replicas.len(),
+                "replicas should be distinct: {at}"
+            );
             assert_eq!(now.directories.len(), now.replicas.len(), "{at}");
             let Some(old) = before.topic_by_id(topic.id).and_then(|topic| topic.partitions.get(index)) else {
                 continue;
             };
             assert!(now.leader_epoch >= old.leader_epoch && now.partition_epoch >= old.partition_epoch, "{at}");
-            assert!(now.leader == old.leader || now.leader_epoch > old.leader_epoch, "a new leader, a new epoch: {at}");
-            assert!(now == old || now.partition_epoch > old.partition_epoch, "a change, a new epoch: {at}");
+            assert!(
+                now.leader == old.leader || now.leader_epoch > old.leader_epoch,
+                "a leader change should bump the leader epoch: {at}"
+            );
+            assert!(now == old || now.partition_epoch > old.partition_epoch, "a change should bump the epoch: {at}");
             let left = old.replicas.iter().any(|id| !now.replicas.contains(id));
-            assert!(!left || now.leader_epoch > old.leader_epoch, "a removed replica needs a new leader epoch: {at}");
+            assert!(!left || now.leader_epoch > old.leader_epoch, "removing a replica should bump the epoch: {at}");
         }
     }
 }
@@ -201,7 +214,7 @@ fn check(before: &Image, after: &Image) {
 fn check_snapshot(image: &Image) {
     let mut again = Image::default();
     image.to_records().iter().for_each(|record| again.replay(record));
-    assert_eq!(again, *image, "the snapshot is complete");
+    assert_eq!(again, *image, "replaying the snapshot should restore the image");
     for record in image.to_records() {
         let bytes = record.encode(image.metadata_version().unwrap()).unwrap();
         assert_eq!(metadata::Record::decode(&bytes).unwrap(), record);
@@ -233,12 +246,12 @@ fn run(script: &mut Script, model: &mut Model, event: Event) {
     }
     assert_eq!(image, *script.shard.latest());
     for it in image.topics().flat_map(|topic| topic.partitions.values()) {
-        assert!(it.leader == NodeId::NONE || image.is_active(it.leader), "the leader is alive: {it:?}");
+        assert!(it.leader == NodeId::NONE || image.is_active(it.leader), "the leader should be active: {it:?}");
     }
     script.shard.on_committed(script.shard.next_offset());
 }
 
-/// Stops the heartbeats of a broker without expiring its session. The other brokers continue.
+/// Stops the heartbeats of a broker without expiring its session. The other brokers keep sending heartbeats.
 fn go_silent(script: &mut Script, model: &mut Model, broker: i32) {
     for _ in 0..4 {
         script.now.0 += 2_000;
@@ -252,8 +265,8 @@ fn go_silent(script: &mut Script, model: &mut Model, broker: i32) {
     }
 }
 
-/// Restarts all brokers cleanly and brings their replicas in sync. Then every reassignment completes, or can be
-/// cancelled.
+/// Restarts all brokers cleanly and brings their replicas in sync. Then checks that every reassignment completes or can
+/// be cancelled.
 fn restore_all_brokers(script: &mut Script, model: &mut Model) {
     for broker in BROKERS {
         go_silent(script, model, broker);
@@ -279,7 +292,7 @@ fn restore_all_brokers(script: &mut Script, model: &mut Model) {
             }
         }
     }
-    assert_eq!(list_reassignments(script.shard.latest(), None), [], "every reassignment ends");
+    assert_eq!(list_reassignments(script.shard.latest(), None), [], "every reassignment should have ended");
 }
 
 proptest! {

@@ -72,7 +72,7 @@ fn a_reassignment_without_new_replicas_completes_at_once() {
 }
 
 #[test]
-fn a_lower_replication_factor_waits_until_all_remaining_replicas_are_in_sync() {
+fn lowering_the_replication_factor_waits_until_all_remaining_replicas_are_in_sync() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     let wanted = new_isr(&script, &[1, 3]);
@@ -90,14 +90,14 @@ fn a_lower_replication_factor_waits_until_all_remaining_replicas_are_in_sync() {
 }
 
 #[test]
-fn a_reassignment_that_is_replaced_by_another_ends() {
+fn a_reassignment_that_replaces_another_completes() {
     let mut script = cluster(6);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     script.text();
     reassign(&mut script, Some(&[4, 5, 6]));
     reassign(&mut script, Some(&[1, 2, 3])); // Back to the original replicas; completes at once.
     reassign(&mut script, Some(&[4, 2, 3]));
-    reassign(&mut script, Some(&[4, 2, 3, 1])); // No replica is removed any more.
+    reassign(&mut script, Some(&[4, 2, 3, 1])); // Broker 1 is no longer to be removed.
     let wanted = new_isr(&script, &[1, 2, 3, 4]);
     alter_isr(&mut script, 1, wanted);
     expect![[r#"
@@ -131,7 +131,7 @@ fn the_replication_factor_is_raised_from_one_to_three() {
 }
 
 #[test]
-fn cancelling_may_need_an_unclean_leader() {
+fn cancelling_may_need_an_unclean_election() {
     for unclean in ["false", "true"] {
         let mut script = cluster(3);
         let configs = vec![("unclean.leader.election.enable".to_owned(), Some(unclean.to_owned()))];

@@ -1,11 +1,11 @@
-//! Decisions for ten thousand partitions on every broker at once.
+//! Controller decisions that affect ten thousand partitions at once.
 
 use model::{NodeId, TopicId, Uuid};
 
 use super::kit::*;
 use crate::*;
 
-/// Returns a cluster with 10,000 partitions in `topics` topics, with three replicas on three brokers.
+/// Returns a cluster of three brokers with 10,000 partitions in `topics` topics. The replication factor is 3.
 fn big(topics: u32) -> Script {
     let mut script = cluster(3);
     for batch in 0..10 {

@@ -23,7 +23,7 @@ fn a_silent_broker_is_fenced_when_its_session_expires() {
     pass_seconds(&mut script, 1, &[1, 2, 3]);
     script.text();
     pass_seconds(&mut script, 9, &[2, 3]);
-    assert_eq!(written_records(&mut script), "", "the session lasts nine seconds");
+    assert_eq!(written_records(&mut script), "", "the session should last nine seconds");
     pass_seconds(&mut script, 1, &[2, 3]);
     expect![[r#"
         > heartbeat 2
@@ -37,7 +37,7 @@ fn a_silent_broker_is_fenced_when_its_session_expires() {
         < Reply { to: Token(7), body: Tick { next_tick_ms: 1125 } }
     "#]].assert_eq(&script.text());
     pass_seconds(&mut script, 20, &[2, 3]);
-    assert_eq!(written_records(&mut script), "", "it is fenced only once");
+    assert_eq!(written_records(&mut script), "", "the broker should be fenced only once");
     send_heartbeat(&mut script, 1);
     expect![[r#"
         heartbeat 1
@@ -137,25 +137,25 @@ fn a_killed_broker_is_fenced_at_once() {
 }
 
 #[test]
-fn one_kind_of_evidence_fences_no_broker() {
+fn incomplete_or_stale_evidence_does_not_fence_a_broker() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     let fenced = |script: &Script| !script.shard.latest().is_unfenced(NodeId(1));
     for evidence in [Evidence::Disconnected, Evidence::ConnectionRefused] {
         unreachable(&mut script, 1, evidence);
         unreachable(&mut script, 1, evidence);
-        assert!(!fenced(&script), "one kind alone");
+        assert!(!fenced(&script), "one kind of evidence alone should not fence the broker");
         send_heartbeat(&mut script, 1);
     }
     unreachable(&mut script, 1, Evidence::Disconnected);
     send_heartbeat(&mut script, 1);
     unreachable(&mut script, 1, Evidence::ConnectionRefused);
-    assert!(!fenced(&script), "there was a heartbeat in between");
+    assert!(!fenced(&script), "a heartbeat should clear earlier evidence");
     send_heartbeat(&mut script, 1);
     unreachable(&mut script, 1, Evidence::Disconnected);
     pass_seconds(&mut script, 3, &[2, 3]);
     unreachable(&mut script, 1, Evidence::ConnectionRefused);
-    assert!(!fenced(&script), "too far apart");
+    assert!(!fenced(&script), "reports that are too far apart should not fence the broker");
     go_silent(&mut script, 1);
     let epoch = heartbeat(&script, 1).epoch;
     let again = RegisterBroker { incarnation: id(9), previous_epoch: epoch, ..registration(1) };
@@ -163,9 +163,9 @@ fn one_kind_of_evidence_fences_no_broker() {
     send_heartbeat(&mut script, 1);
     for evidence in [Evidence::Disconnected, Evidence::ConnectionRefused] {
         let report = BrokerUnreachable { broker: NodeId(1), epoch, evidence };
-        send(&mut script, "of the earlier incarnation", Event::BrokerUnreachable(report));
+        send(&mut script, "evidence against the earlier incarnation", Event::BrokerUnreachable(report));
     }
-    assert!(!fenced(&script), "the evidence is against the earlier incarnation");
+    assert!(!fenced(&script), "evidence against an earlier incarnation should be ignored");
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn wrong_evidence_fences_a_broker_only_once() {
     report_evidence(&mut script);
     assert_eq!(leader(&script), 2);
     pass_seconds(&mut script, 1, &[1, 2, 3]);
-    assert!(script.shard.latest().is_active(NodeId(1)), "a firewall refused the connections; the broker is alive");
+    assert!(script.shard.latest().is_active(NodeId(1)), "a heartbeat should unfence the wrongly fenced broker");
     let wanted = new_isr(&script, &[2, 3, 1]);
     alter_isr(&mut script, 2, wanted);
     for _ in 0..5 {
@@ -187,9 +187,9 @@ fn wrong_evidence_fences_a_broker_only_once() {
         pass_seconds(&mut script, 1, &[1, 2, 3]);
     }
     report_evidence(&mut script);
-    assert!(script.shard.latest().is_active(NodeId(1)), "evidence is ignored after it was wrong once");
+    assert!(script.shard.latest().is_active(NodeId(1)), "evidence should be ignored after a false alarm");
     pass_seconds(&mut script, 10, &[2, 3]);
-    assert!(!script.shard.latest().is_active(NodeId(1)), "its session still expires");
+    assert!(!script.shard.latest().is_active(NodeId(1)), "the broker's session should still expire");
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn after_a_power_failure_of_the_cluster_brokers_register_without_waiting_for_ses
         (at_once, register_on_the_disk_of_2(&mut script, 9))
     };
     assert_eq!(at_once_and_later(false), (false, true));
-    assert_eq!(at_once_and_later(true), (false, false), "the original sends a new controller its heartbeat");
+    assert_eq!(at_once_and_later(true), (false, false), "a live incarnation should not be replaced");
 }
 
 #[test]
@@ -233,11 +233,11 @@ fn a_broker_on_a_copied_disk_cannot_register_while_the_original_lives() {
     let epoch = heartbeat(&script, 2).epoch;
     for n in 20..40 {
         pass_seconds(&mut script, 1, &[1]);
-        assert!(!register_on_the_disk_of_2(&mut script, n), "one second of silence");
+        assert!(!register_on_the_disk_of_2(&mut script, n), "one second of silence should not let the copy register");
         unreachable(&mut script, 2, Evidence::Disconnected);
-        assert!(!register_on_the_disk_of_2(&mut script, n), "a disconnect alone proves nothing");
+        assert!(!register_on_the_disk_of_2(&mut script, n), "a disconnect alone should not let the copy register");
         pass_seconds(&mut script, 1, &[1, 2]);
-        assert!(!register_on_the_disk_of_2(&mut script, n), "it has just sent a heartbeat");
+        assert!(!register_on_the_disk_of_2(&mut script, n), "the copy should be rejected right after a heartbeat");
     }
     for sends_heartbeat in [true, false] {
         unreachable(&mut script, 2, Evidence::Disconnected);
@@ -247,7 +247,7 @@ fn a_broker_on_a_copied_disk_cannot_register_while_the_original_lives() {
         }
         assert!(
             !register_on_the_disk_of_2(&mut script, 40),
-            "it was slow, and evidence against it does not count any more"
+            "evidence should be ignored once the original has proved to be merely slow"
         );
     }
     assert!(script.shard.latest().is_active(NodeId(2)));
@@ -256,11 +256,11 @@ fn a_broker_on_a_copied_disk_cannot_register_while_the_original_lives() {
     pass_seconds(&mut script, 6, &[1]);
     assert!(!register_on_the_disk_of_2(&mut script, 40));
     pass_seconds(&mut script, 1, &[1]);
-    assert!(register_on_the_disk_of_2(&mut script, 40), "the original missed too many heartbeats");
+    assert!(register_on_the_disk_of_2(&mut script, 40), "three missed heartbeats should let the copy register");
 }
 
 #[test]
-fn a_restart_on_the_same_disk_does_not_wait_for_the_session() {
+fn a_restart_on_the_same_disk_does_not_wait_for_the_session_to_expire() {
     let killed = |script: &mut Script| {
         unreachable(script, 2, Evidence::Disconnected);
         unreachable(script, 2, Evidence::ConnectionRefused);
@@ -273,7 +273,7 @@ fn a_restart_on_the_same_disk_does_not_wait_for_the_session() {
     let replaced = |script: &mut Script| {
         unreachable(script, 2, Evidence::Disconnected);
         unreachable(script, 2, Evidence::NotServing);
-        assert!(script.shard.latest().is_active(NodeId(2)), "a slow broker behaves the same");
+        assert!(script.shard.latest().is_active(NodeId(2)), "a broker that may only be slow should not be fenced");
         send_heartbeat(script, 2);
     };
     for end in [killed, stopped, replaced] {
@@ -283,7 +283,7 @@ fn a_restart_on_the_same_disk_does_not_wait_for_the_session() {
         assert!(register_on_the_disk_of_2(&mut script, 9));
         send_heartbeat(&mut script, 2);
         assert!(script.shard.latest().is_active(NodeId(2)));
-        assert!(!register_on_the_disk_of_2(&mut script, 10), "the new incarnation is alive");
+        assert!(!register_on_the_disk_of_2(&mut script, 10), "the live new incarnation should not be replaced");
     }
 }
 

@@ -18,10 +18,10 @@ fn new_topics_have_the_records_that_kafka_writes() {
     };
     send(
         &mut script,
-        "more, validated",
+        "add partitions, validate only",
         Event::CreatePartitions(CreatePartitions { validate_only: true, ..more.clone() }),
     );
-    send(&mut script, "more", Event::CreatePartitions(more));
+    send(&mut script, "add partitions", Event::CreatePartitions(more));
     let by_name = TopicRef { name: Some("t1".into()), id: model::Uuid::ZERO };
     send(&mut script, "delete", Event::DeleteTopics(DeleteTopics { topics: vec![by_name] }));
     expect![[r#"
@@ -34,9 +34,9 @@ fn new_topics_have_the_records_that_kafka_writes() {
         + PartitionRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, replicas: [1], isr: [1], leader: 1, leader_epoch: 0, partition_epoch: 0, directories: [ZWVlZWVlZWVlZWVlZWVlZQ] }
         + PartitionRecord { partition_id: 1, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, replicas: [1], isr: [1], leader: 1, leader_epoch: 0, partition_epoch: 0, directories: [ZWVlZWVlZWVlZWVlZWVlZQ] }
         < Reply { to: Token(7), body: CreateTopics(Ok([CreateTopicResult { name: "t1", result: Ok(CreatedTopic { id: AQEBAQEBAQEBAQEBAQEBAQ, partitions: 2, replication_factor: 1, configs: None }) }])) }
-        > more, validated
+        > add partitions, validate only
         < Reply { to: Token(7), body: CreatePartitions([("t1", Ok(()))]) }
-        > more
+        > add partitions
         + PartitionRecord { partition_id: 2, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, replicas: [1], isr: [1], leader: 1, leader_epoch: 0, partition_epoch: 0, directories: [ZWVlZWVlZWVlZWVlZWVlZQ] }
         < Reply { to: Token(7), body: CreatePartitions([("t1", Ok(()))]) }
         > delete
@@ -57,7 +57,7 @@ fn the_configuration_of_a_new_topic_is_returned() {
     let (to, event) =
         (Token(1), Event::CreateTopics(CreateTopics { topics: vec![described], validate_only: true, seed: 1 }));
     let step = script.shard.on_event(script.now, Request { to, event });
-    assert!(step.append.is_none(), "only validated");
+    assert!(step.append.is_none(), "validate_only should write no records");
     let [Effect::Reply { body: Reply::CreateTopics(Ok(topics)), .. }] = &step.effects[..] else { panic!() };
     let created = topics[0].result.as_ref().unwrap();
     let configs = created.configs.as_ref().unwrap();
@@ -77,7 +77,7 @@ fn configs_are_changed() {
     script.text();
     for (title, event) in [
         ("set", alter(2, "t1", &[("retention.ms", 0, Some("6000")), ("segment.ms", 0, Some("7000"))])),
-        ("the same", alter(2, "t1", &[("retention.ms", 0, Some("6000"))])),
+        ("set the same value", alter(2, "t1", &[("retention.ms", 0, Some("6000"))])),
         ("append", alter(2, "t1", &[("cleanup.policy", 2, Some("compact"))])),
         ("subtract", alter(2, "t1", &[("cleanup.policy", 3, Some("delete"))])),
         ("delete", alter(2, "t1", &[("segment.ms", 1, None)])),
@@ -98,7 +98,7 @@ fn configs_are_changed() {
         + ConfigRecord { resource_type: 2, resource_name: "t1", name: "retention.ms", value: "6000" }
         + ConfigRecord { resource_type: 2, resource_name: "t1", name: "segment.ms", value: "7000" }
         < Reply { to: Token(7), body: AlterConfigs([(ConfigResource { kind: ResourceType(2), name: "t1" }, Ok(()))]) }
-        > the same
+        > set the same value
         < Reply { to: Token(7), body: AlterConfigs([(ConfigResource { kind: ResourceType(2), name: "t1" }, Ok(()))]) }
         > append
         + ConfigRecord { resource_type: 2, resource_name: "t1", name: "cleanup.policy", value: "delete,compact" }
@@ -159,12 +159,12 @@ fn replicas_are_striped_over_racks() {
         assert_eq!(racks, [0, 1, 2], "{partition:?}");
         leaders[partition.leader.0 as usize] += 1;
     }
-    assert_eq!(leaders[6], 0, "a fenced broker leads nothing");
+    assert_eq!(leaders[6], 0, "a fenced broker should lead no partition");
     assert!(leaders[1..6].iter().all(|n| (3..=12).contains(n)), "{leaders:?}");
 }
 
 #[test]
-fn a_broker_with_several_directories_chooses_for_each_replica() {
+fn a_new_replica_has_no_assigned_directory_if_its_broker_has_several() {
     let mut script = cluster(0);
     send(
         &mut script,

@@ -35,7 +35,8 @@ pub(super) fn partition(
     }
 }
 
-/// Validates a manual assignment. `replication_factor` is that of the previous partitions, if there are any.
+/// Validates the manual assignment of one partition. `replication_factor` is that of the topic's other partitions, if
+/// any.
 pub(crate) fn check_manual(
     image: &Image,
     replicas: &[NodeId],

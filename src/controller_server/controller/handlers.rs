@@ -41,7 +41,7 @@ use wire::Context;
 pub use describe_quorum::METADATA_TOPIC;
 pub use envelope::APPLIED;
 
-/// The error of CreateAcls and DeleteAcls without an authorizer.
+/// Returns the error for CreateAcls and DeleteAcls when no authorizer is configured.
 fn no_authorizer() -> ApiError {
     ApiError::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
 }

@@ -23,12 +23,12 @@ pub struct Observer {
     pub end: Offset,
     /// Time of its last fetch.
     pub fetched: Timestamp,
-    /// Last time at which it had caught up to the log end; -1 if never.
+    /// The last time that it was caught up with the leader; -1 if never.
     pub caught_up: Timestamp,
 }
 
 impl Observers {
-    /// Records an observer's fetch at offset `end`, when the leader's log ends at `log_end`.
+    /// Records an observer's fetch at offset `end`. The observer is caught up if `end` has reached `log_end`.
     pub fn record_fetch(
         &mut self,
         epoch: LeaderEpoch,

@@ -13,7 +13,7 @@ use wire::voter_rpc;
 use super::ControllerNode;
 use super::apis::{APIS, dispatch};
 
-/// The controller's request handler, as its listeners call it.
+/// Handles the requests that arrive on the controller's listeners.
 pub struct ControllerService(pub Arc<ControllerNode>);
 
 impl net::Service for ControllerService {

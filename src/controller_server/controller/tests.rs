@@ -1,5 +1,5 @@
-//! The handlers on a real quorum. Tests replace the status or the image that the handlers see, to hold states that
-//! normally last only a moment.
+//! Tests of the handlers against a real quorum. Some replace the status or the image that the handlers see, to freeze
+//! states that normally last only a moment.
 
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ where
 {
     match node.handle(&context::<R>(user, version), request).await {
         HandlerResponse::Now(response) => response,
-        _ => panic!("no immediate response"),
+        _ => panic!("the handler did not respond immediately"),
     }
 }
 
@@ -128,7 +128,7 @@ async fn a_change_that_does_not_fit_into_a_batch_is_rejected() {
 
     let end = voter.quorum.status().end;
     assert_eq!(call(&node, "admin", 3, allow_describe([name(0)])).await.results[0].error_code, 0);
-    assert!(voter.quorum.status().end > end, "the rejected request left no ACL behind");
+    assert!(voter.quorum.status().end > end, "the rejected request should not have created this ACL already");
     voter.stop().await;
 }
 
@@ -154,7 +154,7 @@ async fn a_topic_that_is_being_created_is_not_deleted_without_permission() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn elect_leaders_0_reports_errors_per_partition() {
+async fn elect_leaders_v0_reports_errors_per_partition() {
     let voter = start().await;
     let node = node_with(None, voter.quorum.watch(), voter.quorum.watch_status());
     for (user, error) in [("alice", ErrorCode::ClusterAuthorizationFailed), ("admin", ErrorCode::NotController)] {
@@ -185,7 +185,7 @@ async fn forwarding_is_not_retried_after_a_permanent_error() {
     let node = node_with(None, voter.quorum.watch(), watched.clone());
     let channel = Controllers::new(BROKER, node, (voter.quorum.watch(), watched), TEST_TIMEOUT);
     channel.set_published(Offset(i64::MAX));
-    // Version 0 has no election type, so this request cannot be put into an Envelope.
+    // ElectLeaders v0 has no election type, so this request cannot be encoded for an Envelope.
     let request = ElectLeadersRequest::default().with_election_type(1);
     let client = context::<ElectLeadersRequest>("admin", 0);
     assert!(timeout(Duration::from_secs(1), channel.forward(&client, request)).await.is_ok());

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use telemetry::ChannelMetrics;
 use tls::SharedConfig;
 
-/// The maximum number of learned addresses; far more than any real cluster has controllers.
+/// The maximum number of learned addresses; far above the number of controllers in any real cluster.
 const MAX_LEARNED: usize = 100;
 
 /// Addresses of the controllers.
@@ -63,7 +63,7 @@ impl Addresses {
         &self.raft_metrics
     }
 
-    /// Addresses at which the active controller can be looked up.
+    /// Addresses of the controllers to ask which one is active.
     pub fn bootstrap(&self) -> &[(String, u16)] {
         &self.bootstrap
     }

@@ -21,7 +21,7 @@ use super::Addresses;
 
 /// `max_wait_ms` of fetches (`KafkaRaftClient.MAX_FETCH_WAIT_MS`).
 const MAX_WAIT_MS: i32 = 500;
-/// Limit for redirects to another leader before the fetch fails and is retried later.
+/// After this many redirects to another leader, the fetch fails and is retried later.
 const MAX_REDIRECTS: usize = 3;
 
 /// Source of the metadata log for an observer of the quorum.
@@ -39,7 +39,7 @@ pub struct MetadataFetcher {
 struct LeaderState {
     leader: Option<NodeId>,
     epoch: LeaderEpoch,
-    /// Index of the configured controller to try next while no leader is known.
+    /// Round-robin counter that selects a configured controller while no leader is known.
     next: usize,
     connection: Option<(Target, Connection)>,
 }

@@ -69,7 +69,7 @@ impl Transport for VoterTransport {
         let sent = voter_channel.enqueue(message);
         Box::pin(async move {
             let (connection, received) = sent?;
-            // If the caller times out, later messages use a new connection. Those in flight stay on this one.
+            // If the caller times out, later messages use a new connection. Messages in flight stay on the old one.
             let mut guard = RetireOnTimeout { voter_channel, connection: Some(connection) };
             let response = received.await;
             guard.connection = None;
@@ -96,17 +96,17 @@ impl VoterChannel {
         *current = Some(connection.clone());
         match connection.try_send(PendingMessage { message, response }) {
             Ok(()) => Ok((connection, received)),
-            Err(_) => Err(io::Error::new(io::ErrorKind::WouldBlock, "the other voter does not respond")),
+            Err(_) => Err(io::Error::new(io::ErrorKind::WouldBlock, "the queue to the voter is full or closed")),
         }
     }
 
-    /// Sends no more messages on this connection.
+    /// Stops using this connection for new messages.
     fn retire(&self, connection: &mpsc::Sender<PendingMessage>) {
         self.current.lock().take_if(|current| current.same_channel(connection));
     }
 }
 
-/// Retires the connection on drop, that is, when the caller times out. Set `connection` to `None` to disarm it.
+/// Retires the connection on drop, that is, when the caller times out. Set `connection` to `None` to prevent this.
 struct RetireOnTimeout {
     voter_channel: Arc<VoterChannel>,
     connection: Option<mpsc::Sender<PendingMessage>>,

@@ -71,7 +71,8 @@ pub async fn connect(end_points: &[BrokerEndpoint]) -> ConnectResult {
     if refused && all { ConnectResult::Refused } else { ConnectResult::Inconclusive }
 }
 
-/// Resolves an endpoint. Returns `None` if the host is unknown, or a wildcard address, which would be this machine.
+/// Resolves an endpoint. Returns `None` if the host cannot be resolved or is a wildcard address. Connecting to a
+/// wildcard address would reach this machine instead of the broker's.
 async fn addresses(end_point: &BrokerEndpoint) -> Option<Vec<SocketAddr>> {
     if end_point.host.is_empty() || end_point.port == 0 {
         return None;
@@ -97,7 +98,7 @@ impl Connection {
         self.is_unencrypted
     }
 
-    /// Sends ApiVersions, as every client does first, and waits until the connection ends without sending more. Sets
+    /// Sends ApiVersions, as every client does first, then only reads until the connection ends. Sets
     /// `responded` when any bytes arrive. Sends nothing to TLS listeners.
     pub async fn until_end(self, responded: &AtomicBool) -> ConnectionEnd {
         match self.read_until_end(responded).await {

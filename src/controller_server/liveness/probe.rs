@@ -1,6 +1,6 @@
-//! Watches one incarnation of a broker over a connection of its own, and sends evidence of its death to the controller.
+//! Watches one incarnation of a broker over a dedicated connection, and sends evidence of its death to the controller.
 //!
-//! `controller`'s `unreachable.rs` defines what counts as evidence, and why. The end of a connection is reported at
+//! `src/controller/unreachable.rs` defines what counts as evidence, and why. The end of a connection is reported at
 //! once, and the next connection is tried at once, so that a killed process is detected within milliseconds.
 
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const CLOSED_MS: &[u64] = &[0, 20, 50, 100, 250, 500, 1_000];
 const REFUSED_MS: &[u64] = &[20, 50, 100, 250];
 /// Delays after inconclusive attempts.
 const INCONCLUSIVE_MS: &[u64] = &[100, 250, 500, 1_000];
-/// Time limit for the ApiVersions response of a serving broker.
+/// After a reconnect, a broker that does not respond to ApiVersions within this time is reported as not serving.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// A connection that lasts this long counts as stable, and resets the reconnect backoff.
 const ACCEPTED_MS: u64 = 5_000;
@@ -28,13 +28,14 @@ const ACCEPTED_MS: u64 = 5_000;
 /// History of the broker's connections.
 #[derive(Clone, Copy, Default)]
 struct ConnectionHistory {
-    /// A connection ended and the next one was refused, so any process that listens there later is a new incarnation.
+    /// A connection ended and the next one was refused, so any later listener at the broker's address is a new
+    /// incarnation.
     is_dead: bool,
-    /// The leader epoch in which the death was reported to this node as the active controller.
+    /// The leader epoch in which the broker's death was reported. This node was the active controller in that epoch.
     reported_in: Option<LeaderEpoch>,
     /// The last established connection was closed by the broker's side.
     was_closed: bool,
-    /// All attempts since then were refused: nothing has listened there since the connection ended.
+    /// Every attempt to connect has been refused since the broker closed the last connection.
     refused_since: bool,
 }
 
@@ -61,7 +62,8 @@ impl RetryDelay {
 pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
     let mut status = quorum.watch_status();
     let report = async |evidence| {
-        // Evidence collected while another node was active is sent when this one becomes active, if it still holds.
+        // Only the active controller takes evidence. If this node becomes active later, the loop below reports the
+        // evidence that still holds.
         if !quorum.status().active {
             return;
         }
@@ -136,7 +138,7 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                 // Report the disconnect again before the refusal: a heartbeat that was in flight may have cleared the
                 // earlier evidence.
                 if history.refused_since {
-                    // The process may have been a voter too.
+                    // The dead process may also have been the quorum's leader. If so, this starts an election sooner.
                     quorum.suspect(broker.broker_id);
                     report(Evidence::Disconnected).await;
                 }

@@ -1,4 +1,4 @@
-//! One probe for each other broker that is registered and not fenced.
+//! One probe for every registered, unfenced broker except this node's own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Brokers that are killed, silent, or misbehave: which of them the controllers fence, and when.
+//! Brokers that are killed, go silent or misbehave: which of them the controllers fence, and when.
 
 pub(crate) mod kit;
 
@@ -33,14 +33,14 @@ async fn a_killed_broker_is_fenced_at_once_and_so_is_its_next_incarnation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_that_closes_and_accepts_connections_is_not_fenced() {
+async fn a_broker_that_accepts_and_then_closes_connections_is_not_fenced() {
     let controller = TestController::start(LONG_SESSION_MS).await;
     let mut broker_socket = FakeBroker::start(Behavior::ClosesConnections);
     controller.join(BROKER, vec![broker_socket.end_point()]).await;
     broker_socket.until_seen(|observed| observed.connections > 7).await;
     assert!(!controller.is_fenced(BROKER));
     broker_socket.kill().await;
-    assert!(controller.is_fenced_within(Duration::from_secs(2), BROKER).await, "the evidence is complete all the same");
+    assert!(controller.is_fenced_within(Duration::from_secs(2), BROKER).await, "the killed broker should be fenced");
     controller.stop().await;
 }
 
@@ -51,7 +51,7 @@ async fn a_silent_broker_is_fenced_when_its_session_times_out() {
     let before = host::clock::monotonic();
     controller.join(BROKER, vec![broker_socket.end_point()]).await;
     broker_socket.until_seen(|observed| observed.bytes > 0).await;
-    assert!(controller.is_fenced_within(TEST_TIMEOUT, BROKER).await, "its session times out");
+    assert!(controller.is_fenced_within(TEST_TIMEOUT, BROKER).await, "the broker's session should time out");
     assert!(before.elapsed_ms() >= 690, "fenced before its session timed out: {} ms", before.elapsed_ms());
     broker_socket.until_seen(|observed| observed.ended == 1).await;
     controller.stop().await;
@@ -67,7 +67,7 @@ async fn a_stopped_monitor_fences_no_broker() {
     broker_socket.until_seen(|observed| observed.bytes > 0).await;
     controller.monitor.take().unwrap().stop().await;
     broker_socket.until_seen(|observed| observed.ended == 1).await;
-    assert_eq!(own.observed.borrow_and_update().connections, 0, "a process does not watch itself");
+    assert_eq!(own.observed.borrow_and_update().connections, 0, "a process should not watch itself");
     broker_socket.kill().await;
     assert!(!controller.is_fenced(BROKER));
     let end = controller.quorum.status().end;
@@ -135,11 +135,11 @@ async fn a_new_active_controller_fences_a_broker_that_died_before_the_election()
     broker_socket.kill().await;
     assert!(
         !first.is_fenced_within(Duration::from_millis(400), BROKER).await,
-        "only the active controller fences brokers"
+        "standby controllers should not fence brokers"
     );
     first.quorum.shutdown().await;
     let second = controllers.remove(active_index(&controllers).await);
-    assert!(second.is_fenced_within(Duration::from_secs(1), BROKER).await, "it has seen the connection end");
+    assert!(second.is_fenced_within(Duration::from_secs(1), BROKER).await, "the dead broker should be fenced");
     for controller in controllers.into_iter().chain([first, second]) {
         controller.stop().await;
     }
@@ -156,16 +156,16 @@ async fn a_new_active_controller_fences_a_dead_broker_whose_next_incarnation_lis
     broker_socket.until_seen(|observed| observed.ended == 1).await;
     let end_point = broker_socket.end_point();
     broker_socket.kill().await;
-    // Long enough for the other controllers to be refused once.
+    // This also waits long enough for each of the other controllers to have a connection refused.
     assert!(
         !first.is_fenced_within(Duration::from_millis(400), BROKER).await,
-        "only the active controller fences brokers"
+        "standby controllers should not fence brokers"
     );
     let mut again = FakeBroker::start_at(Behavior::Silent, end_point.port);
     again.until_seen(|observed| observed.connections == 2).await;
     first.quorum.shutdown().await;
     let second = controllers.remove(active_index(&controllers).await);
-    assert!(second.is_fenced_within(Duration::from_secs(2), BROKER).await, "it has seen the connection end");
+    assert!(second.is_fenced_within(Duration::from_secs(2), BROKER).await, "the dead broker should be fenced");
     second.join(BROKER, vec![end_point]).await;
     for controller in controllers.into_iter().chain([first, second]) {
         controller.stop().await;
@@ -179,6 +179,6 @@ async fn a_broker_that_sends_garbage_is_not_fenced() {
     controller.join(BROKER, vec![broker_socket.end_point()]).await;
     broker_socket.until_seen(|observed| observed.ended >= 2).await;
     broker_socket.kill().await;
-    assert!(!controller.is_fenced_within(Duration::from_millis(400), BROKER).await, "it closed no connection");
+    assert!(!controller.is_fenced_within(Duration::from_millis(400), BROKER).await, "the broker should stay unfenced");
     controller.stop().await;
 }

@@ -32,8 +32,8 @@ impl Groups {
     }
 
     /// Builds the classic group of these members, all of which use the classic protocol. `assignment` creates a
-    /// member's assignment from its id and its metadata for the selected protocol. Returns `None` if `assignment` fails
-    /// for any member.
+    /// member's assignment from the member's id and metadata for the selected protocol. Returns `None` if `assignment`
+    /// fails for any member.
     pub(crate) fn build_classic_group<'a>(
         &self,
         now: Timestamp,
@@ -56,8 +56,8 @@ impl Groups {
         Some(group)
     }
 
-    /// Installs a classic group that was a consumer group: writes its record and starts the members' sessions. With
-    /// `rebalance`, the members have to rejoin.
+    /// Installs a classic group that was a consumer group: writes its record and starts the members' sessions. If
+    /// `rebalance` is true, the members have to rejoin.
     pub(crate) fn install_classic_group(
         &mut self,
         now: Timestamp,

@@ -41,7 +41,7 @@ pub(crate) struct ClassicGroup {
     pub(crate) id: GroupId,
     pub(crate) state: GroupState,
     pub(super) previous_state: GroupState,
-    /// When the group entered its state; `None` in records of old versions.
+    /// When the group entered its state; `None` if it was restored from an old record without this timestamp.
     pub(crate) state_since: Option<Timestamp>,
     pub(crate) protocol_type: Option<String>,
     pub(crate) protocol: Option<String>,
@@ -58,9 +58,9 @@ pub(crate) struct ClassicGroup {
     pub(super) awaiting_join: usize,
     /// The number of members that support each protocol.
     pub(super) supported_protocols: BTreeMap<String, usize>,
-    /// The topics that members of type `consumer` subscribe to; `None` if unknown or undecodable.
+    /// The subscribed topics, if the protocol type is `consumer`; `None` if unknown or undecodable.
     pub(crate) subscribed: Option<BTreeSet<TopicName>>,
-    /// True if members were added to the initial rebalance since its last deadline.
+    /// True if a member has joined during the current delay of the initial rebalance.
     pub(super) new_member_added: bool,
     /// In an initial rebalance, the current delay and the remaining time for further delays, in milliseconds.
     pub(super) initial_delay: Option<(i32, i32)>,
@@ -108,7 +108,7 @@ impl ClassicGroup {
         group
     }
 
-    /// Returns the record of the current generation, with `assignment` for each member.
+    /// Returns the record of the current generation. `assignment` supplies each member's assignment.
     pub(super) fn record(&self, assignment: impl Fn(&Member) -> bytes::Bytes) -> Record {
         let protocol = self.protocol.as_deref();
         let value = GroupMetadataValue {
@@ -145,7 +145,7 @@ impl ClassicGroup {
         self.leader.as_deref() == Some(member)
     }
 
-    /// Returns true if the protocol type is `consumer`, whose member metadata can be decoded.
+    /// Returns true if the protocol type is `consumer`. Only then can the members' metadata be decoded.
     pub(crate) fn is_consumer_type(&self) -> bool {
         self.protocol_type.as_deref() == Some("consumer")
     }
@@ -206,7 +206,8 @@ impl ClassicGroup {
         self.pending_sync.remove(id);
     }
 
-    /// Takes the token of a member's parked JoinGroup request. `member` is a copy, or was taken out of `members`.
+    /// Takes the token of a member's parked JoinGroup request. `member` must be a copy, or already taken out of
+    /// `members`.
     pub(super) fn take_join(&mut self, member: &mut Member) -> Option<Token> {
         let token = member.join.take();
         self.awaiting_join -= usize::from(token.is_some());

@@ -1,4 +1,4 @@
-//! Heartbeat, and the removal of members that send none within their `session.timeout.ms`.
+//! Heartbeat, and the removal of members that send no heartbeat within their `session.timeout.ms`.
 
 use model::{ErrorCode, Timestamp};
 

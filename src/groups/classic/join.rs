@@ -65,7 +65,7 @@ impl Groups {
     }
 
     /// Validates a request, independent of the group. The client chooses its session timeout (`session.timeout.ms`),
-    /// within `group.min.session.timeout.ms` (`classicGroupMinSessionTimeoutMs`) and `group.max.session.timeout.ms`.
+    /// between `group.min.session.timeout.ms` (`classicGroupMinSessionTimeoutMs`) and `group.max.session.timeout.ms`.
     fn check_join(&self, request: &JoinGroup) -> Result<(), ErrorCode> {
         let settings = &self.settings;
         if request.group.is_empty() {
@@ -135,7 +135,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Adds a member and parks its request until the rebalance that it causes completes.
+    /// Adds a member and parks its JoinGroup request until the join phase of the rebalance ends.
     fn add(&mut self, ctx: &mut GroupContext<'_>, to: Token, id: MemberId, request: JoinGroup) {
         if self.state == GroupState::PreparingRebalance && self.previous_state == GroupState::Empty {
             self.new_member_added = true;
@@ -145,7 +145,7 @@ impl ClassicGroup {
         }
         ctx.set_timer(&self.id, Timer::Session(id.clone()), NEW_MEMBER_JOIN_TIMEOUT_MS);
         let topics = self.topics_in(&request.protocols);
-        // Omit a reason that only repeats the new member id, as Java clients send in their second join (KIP-394).
+        // Omit a reason that only repeats the new member id. Java clients send one in their second join (KIP-394).
         let reason = request.reason.as_deref().filter(|reason| !reason.contains(&*id));
         let names = [&id, request.client_id.as_str(), &request.client_host];
         let joined = event(names, &with_reason("joined", reason));
@@ -220,8 +220,8 @@ impl ClassicGroup {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Adds the rejoin of a member to the history, if it changes the subscription or causes the rebalance. `same` is
-    /// true if the member's protocols have not changed.
+    /// Adds the rejoin of a member to the group's history, if the rejoin changes the subscription or causes the
+    /// rebalance. `same` is true if the member's protocols have not changed.
     fn explain_rejoin(&self, ctx: &mut GroupContext<'_>, request: &JoinGroup, same: bool) {
         let Some(member) = self.members.get(request.member.as_str()) else { return };
         let topics = if same { None } else { self.topics_in(&request.protocols) };

@@ -1,4 +1,5 @@
-//! Restores classic groups after the partition was loaded: each member gets a full session timeout.
+//! Restores classic groups after their `__consumer_offsets` partition is loaded: each member gets a full session
+//! timeout.
 
 use model::Timestamp;
 

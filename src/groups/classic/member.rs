@@ -17,7 +17,7 @@ pub(crate) struct Member {
     /// The supported protocols in the order of preference, without duplicates.
     pub(crate) protocols: Vec<Protocol>,
     pub(crate) assignment: Bytes,
-    /// The parked JoinGroup request, until the rebalance completes.
+    /// The parked JoinGroup request, until the join phase ends.
     pub(crate) join: Option<Token>,
     /// The parked SyncGroup request, until the group leader sends the assignment.
     pub(crate) sync: Option<Token>,

@@ -50,8 +50,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Starts a rebalance: all members must rejoin (`prepareRebalance`). An empty group first waits for more members
-    /// (KIP-134).
+    /// Starts a rebalance: all members must rejoin (`prepareRebalance`). A group that was empty first waits for more
+    /// members (KIP-134).
     pub(super) fn prepare_rebalance(&mut self, ctx: &mut GroupContext<'_>) {
         if self.state == GroupState::CompletingRebalance {
             self.reset_assignments(ctx, ErrorCode::RebalanceInProgress);
@@ -90,8 +90,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Ends the join phase: removes dynamic members that have not joined, and responds to the others with the new
-    /// generation (`completeClassicGroupJoin`).
+    /// Ends the join phase: removes dynamic members that have not joined, and sends the new generation to the members
+    /// that have (`completeClassicGroupJoin`).
     pub(super) fn complete_join(&mut self, ctx: &mut GroupContext<'_>) {
         ctx.timers.cancel(&self.id, Timer::Join);
         self.initial_delay = None;
@@ -122,7 +122,7 @@ impl ClassicGroup {
     fn next_generation(&mut self, ctx: &mut GroupContext<'_>, state: GroupState) {
         let reason = format!("generation {} began (members: {})", self.generation, self.members.len());
         ctx.out.explain(&self.id, NO_MEMBER, &reason);
-        // A generation that is too large to store fails at SyncGroup, so its subscriptions are not worth decoding.
+        // If the generation's record is too large to store, SyncGroup will fail, so do not decode the subscriptions.
         let fits = self.metadata_bytes() <= ctx.settings.max_batch_bytes;
         self.subscribed = if fits { self.subscribed_topics() } else { None };
         self.pending_sync.clear();

@@ -1,4 +1,4 @@
-//! Rejoin of static members without their member id: a new id replaces the old one (KIP-345).
+//! A static member that rejoins without a member id gets a new id, which replaces its old one (KIP-345).
 
 use model::ErrorCode;
 

@@ -20,9 +20,9 @@ use super::partitions::Partitions;
 /// A server-side assignor, which members select by name (`group.consumer.assignors`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Assignor {
-    /// Balances the number of partitions with as few moves as possible (`UniformAssignor`).
+    /// Spreads partitions evenly over the members, with as few moves as possible (`UniformAssignor`).
     Uniform,
-    /// Assigns the same range of partitions of every topic, topic by topic (`RangeAssignor`).
+    /// Gives each member one contiguous range of partitions of each topic that it subscribes to (`RangeAssignor`).
     Range,
 }
 

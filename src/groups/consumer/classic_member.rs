@@ -39,7 +39,8 @@ impl Groups {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let id = request.group.as_str().into();
-        // A member that is revoking partitions has already joined, and rejoins when it is done.
+        // A member behind the assignment epoch must rejoin. One that is revoking partitions is exempt: it rejoins
+        // anyway when it is done.
         if group.assignment_epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
             self.start_rejoin_timer(now, &id, &member);
             return Err(ErrorCode::RebalanceInProgress);
@@ -71,7 +72,7 @@ impl Groups {
         let id = request.group.as_str().into();
         self.start_session(now, &id, &member);
         // Only ConsumerGroupHeartbeat and JoinGroup compute a target assignment. If all members are classic, one of
-        // them has to rejoin for that.
+        // them has to rejoin to trigger the computation.
         let needs_target = group.classic_members() == group.len() && self.is_target_due(wall, &request.group, group);
         let must_rejoin = needs_target
             || member.epoch < group.assignment_epoch

@@ -19,7 +19,7 @@ pub struct ConsumerCommitter<'a> {
     pub epoch: i32,
     /// True if the offsets are part of a transaction.
     pub in_transaction: bool,
-    /// True if the client supports member epochs (OffsetCommit 9 and later).
+    /// True if the client supports member epochs (OffsetCommit v9 and later).
     pub knows_epochs: bool,
 }
 
@@ -57,8 +57,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Returns an error unless the member may fetch offsets. Admin clients, and clients that send no member id, always
-    /// may.
+    /// Returns an error unless the member may fetch offsets. A request with neither a member id nor an epoch, such as
+    /// an admin client's, is always allowed.
     pub fn check_offset_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         let id = match member {
             None if epoch < 0 => return Ok(()),

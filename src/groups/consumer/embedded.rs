@@ -16,11 +16,11 @@ const NEWEST: i16 = 3;
 pub(crate) struct Subscription {
     pub(crate) topics: Vec<TopicName>,
     pub(crate) rack: Option<String>,
-    /// The partitions that it owns, without those of unknown topics.
+    /// The partitions that the member owns, except those of unknown topics.
     pub(crate) owned: Partitions,
 }
 
-/// The reason why an assignment cannot be converted.
+/// The reason why a classic member's assignment cannot be converted for a consumer group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnreadableAssignment {
     /// The bytes are not a valid assignment.

@@ -156,7 +156,7 @@ impl ConsumerGroup {
         self.resolved_regexes.iter()
     }
 
-    /// The regular expressions that members subscribe to, with the number of members.
+    /// The regular expressions that members subscribe to, each with its number of subscribers.
     pub fn regex_subscribers(&self) -> &Map<Arc<str>, usize> {
         &self.regex_subscribers
     }

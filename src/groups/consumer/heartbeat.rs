@@ -94,8 +94,8 @@ impl Groups {
         Ok(result)
     }
 
-    /// Returns GROUP_MAX_SIZE_REACHED if the group has no room for the member. A returning static member needs
-    /// none: it replaces its old member id.
+    /// Returns GROUP_MAX_SIZE_REACHED if the group has no room for the member. A returning static member always fits:
+    /// it replaces its old member id.
     pub(crate) fn check_group_size(
         &self,
         group: &ConsumerGroup,
@@ -111,7 +111,7 @@ impl Groups {
         Ok(())
     }
 
-    /// Bumps the group epoch if the subscription or the subscribed topics have changed.
+    /// Bumps the group epoch if the subscription or the metadata of the subscribed topics has changed.
     pub(crate) fn refresh_group_epoch(&mut self, draft: &mut Draft, subscription_changed: bool) {
         if !subscription_changed && !self.consumer.must_check_topics(&draft.id, &self.cluster) {
             return;
@@ -135,7 +135,7 @@ fn dynamic_member(group: &ConsumerGroup, request: &ConsumerGroupHeartbeat) -> Re
     }
 }
 
-/// Returns the static member that a request identifies. If it joins under a new member id, it replaces the old member.
+/// Returns the static member that a request identifies. A join with a new member id replaces the old member.
 fn static_member(draft: &mut Draft, request: &ConsumerGroupHeartbeat, instance: &str) -> Result<Member, ApiError> {
     let member = draft.group.static_member(instance).cloned();
     if request.member_epoch != 0 {
@@ -201,8 +201,8 @@ fn update_member(member: &mut Member, request: &ConsumerGroupHeartbeat) {
     member.classic = None;
 }
 
-/// Validates the member epoch. The previous epoch is accepted too, if the member owns nothing but assigned partitions:
-/// the response with the new epoch may have been lost.
+/// Validates the member epoch. The previous epoch is accepted too, because the response with the new epoch may have
+/// been lost. In that case, every partition that the member owns must still be assigned to it.
 fn check_epoch(member: &Member, received: i32, owned: Option<&Partitions>) -> Result<(), ApiError> {
     if received == 0 || received == member.epoch {
         return Ok(());

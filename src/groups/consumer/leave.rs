@@ -1,4 +1,4 @@
-//! Members that leave a consumer group, or are fenced because a timeout has passed.
+//! Removes members that leave a consumer group, and fences members that time out.
 
 use std::collections::BTreeSet;
 

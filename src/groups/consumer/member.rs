@@ -8,9 +8,9 @@ use model::{PartitionIndex, TopicName};
 use super::partitions::AssignedPartitions;
 use crate::records::*;
 
-/// The member epoch in a heartbeat of a member that leaves.
+/// The member epoch that a member sends in its heartbeat to leave the group.
 pub const LEAVE: i32 = -1;
-/// The member epoch in a heartbeat of a static member that leaves temporarily.
+/// The member epoch that a static member sends in its heartbeat to leave temporarily.
 pub const STATIC_LEAVE: i32 = -2;
 
 /// A member of a consumer group.
@@ -18,7 +18,7 @@ pub const STATIC_LEAVE: i32 = -2;
 pub struct Member {
     /// The member id.
     pub id: Arc<str>,
-    /// The member epoch: the epoch of the target assignment that the member has reached or reconciles to.
+    /// The member epoch: the epoch of the target assignment that the member has reached or is reconciling to.
     pub epoch: i32,
     /// The previous member epoch. The member may still send it if a response was lost.
     pub previous_epoch: i32,
@@ -28,7 +28,7 @@ pub struct Member {
     pub instance: Option<Arc<str>>,
     /// The client's rack.
     pub rack: Option<String>,
-    /// The time that the member has to revoke partitions, in milliseconds; -1 if it never sent one.
+    /// How long the member may take to revoke partitions, in milliseconds; -1 if it never sent a rebalance timeout.
     pub rebalance_timeout_ms: i32,
     /// The `client.id`.
     pub client_id: String,
@@ -44,7 +44,7 @@ pub struct Member {
     pub assigned: AssignedPartitions,
     /// The partitions that it has to revoke.
     pub revoking: AssignedPartitions,
-    /// The protocols of a member that uses the classic protocol.
+    /// The session timeout and supported assignors of a classic member; `None` if it uses the consumer protocol.
     pub classic: Option<ClassicMemberMetadata>,
 }
 
@@ -114,7 +114,7 @@ impl Member {
         [&self.id, &self.client_id, &self.client_host]
     }
 
-    /// Sets the member epoch. The old one becomes the previous epoch, even if both are equal.
+    /// Sets the member epoch. The old one becomes the previous epoch, even if the two are equal.
     pub fn advance_to(&mut self, epoch: i32) {
         self.previous_epoch = std::mem::replace(&mut self.epoch, epoch);
     }
@@ -182,8 +182,8 @@ fn to_record(assigned: &AssignedPartitions) -> Vec<TopicPartitions> {
         .collect()
 }
 
-/// Reads partitions from a record. Records before Kafka 4.3 have no assignment epochs: then the member epoch is used,
-/// or 0 for a static member that left temporarily.
+/// Reads partitions from a record. Records written before Kafka 4.3 have no assignment epochs, so the member epoch is
+/// used instead, or 0 for a static member that left temporarily.
 fn from_record(partitions: &[TopicPartitions], member_epoch: i32) -> AssignedPartitions {
     let topic = |it: &TopicPartitions| {
         let epochs = it.assignment_epochs.as_ref().filter(|epochs| epochs.len() == it.partitions.len());

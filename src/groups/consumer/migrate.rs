@@ -103,8 +103,8 @@ impl Groups {
         Ok((upgraded, assigned))
     }
 
-    /// Returns true if the group can be converted to a classic group without the `leaving` members: all others use the
-    /// classic protocol.
+    /// Returns true if the group can be converted to a classic group once the `leaving` members are gone. At least one
+    /// member must remain, all remaining members must be classic, and the configuration must allow it.
     pub(crate) fn may_downgrade(&self, group: &ConsumerGroup, leaving: &[MemberId]) -> bool {
         let left = group.len() - leaving.len();
         let is_classic = |id: &&MemberId| group.member(id).is_some_and(|member| member.classic.is_some());

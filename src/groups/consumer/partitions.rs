@@ -10,7 +10,7 @@ pub type Partitions = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
 /// A member's partitions, each with the epoch in which it was assigned (KIP-1251).
 pub type AssignedPartitions = BTreeMap<TopicId, BTreeMap<PartitionIndex, i32>>;
 
-/// Adds the same assignment epoch to all partitions.
+/// Gives all partitions the same assignment epoch.
 pub fn with_epoch(partitions: &Partitions, epoch: i32) -> AssignedPartitions {
     let with_epoch = |assigned: &BTreeSet<_>| assigned.iter().map(|partition| (*partition, epoch)).collect();
     partitions.iter().map(|(topic, assigned)| (*topic, with_epoch(assigned))).collect()
@@ -21,7 +21,7 @@ pub fn without_epochs(assigned: &AssignedPartitions) -> Partitions {
     assigned.iter().map(|(topic, assigned)| (*topic, assigned.keys().copied().collect())).collect()
 }
 
-/// Returns the epoch in which `partition` was assigned, if it was.
+/// Returns the epoch in which `partition` was assigned, or `None` if it is not in `assigned`.
 pub fn epoch_of(assigned: &AssignedPartitions, topic: TopicId, partition: PartitionIndex) -> Option<i32> {
     assigned.get(&topic)?.get(&partition).copied()
 }

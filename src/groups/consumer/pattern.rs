@@ -1,6 +1,6 @@
 //! Subscriptions by regular expression (KIP-848), in the syntax of RE2/J.
 //!
-//! Like RE2/J, the regex engine matches in linear time, and the size of a compiled expression is capped. An expression
+//! Like RE2/J, the regex engine matches in linear time. The size of a compiled expression is capped. An expression
 //! must match the whole topic name.
 
 mod syntax;
@@ -65,14 +65,14 @@ mod tests {
 
     #[test]
     fn syntax_is_parsed_as_in_re2() {
-        assert_eq!(matches("[a&&b]", &["a", "b", "&"]), ["&", "a", "b"], "no intersections");
+        assert_eq!(matches("[a&&b]", &["a", "b", "&"]), ["&", "a", "b"], "`&&` should not be an intersection");
         assert_eq!(matches("[[:alpha:]_]+", &["a_b", "a1"]), ["a_b"]);
-        assert_eq!(matches("[a[b]+", &["ab", "a"]), ["a", "ab"], "a bracket in a class is literal");
-        assert_eq!(matches("a{,2}", &["a", "aa"]), [""; 0], "no repeat count, so it is literal");
+        assert_eq!(matches("[a[b]+", &["ab", "a"]), ["a", "ab"], "a bracket in a class should be literal");
+        assert_eq!(matches("a{,2}", &["a", "aa"]), [""; 0], "a count without a minimum should be literal");
         assert_eq!(matches(r"\141\x62\x{63}", &["abc"]), ["abc"]);
         assert_eq!(matches(r"[\w-z]+", &["a-z"]), ["a-z"]);
         assert_eq!(matches(r"[\p{Greek}\pN]+|\P{Lu}z", &["12", "az", "Az"]), ["12", "az"]);
-        assert_eq!(matches("a?(?i)*b", &["a", "AAB", "aab"]), ["aab"], "a repetition skips over flags");
+        assert_eq!(matches("a?(?i)*b", &["a", "AAB", "aab"]), ["aab"], "`*` should repeat the `a?` before the flags");
         assert_eq!(matches("(?:a{1,2})?", &["a", "aa"]), ["a", "aa"]);
         assert_eq!(matches("a{1,2}(?i)?", &["a", "aaa"]), ["a"]);
     }
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_have_re2s_messages() {
+    fn error_messages_match_re2j() {
         let wrong = |pattern| check(pattern).unwrap_err();
         assert_eq!(wrong("["), "missing closing ]");
         assert_eq!(wrong("(a"), "missing closing )");

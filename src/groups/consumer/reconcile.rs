@@ -1,8 +1,8 @@
 //! Reconciliation: the next step of a member towards its target assignment (`CurrentAssignmentBuilder`).
 //!
 //! A member stays in its epoch until it has revoked all partitions that are not in its target. Then it advances to the
-//! target's epoch and is assigned the free partitions, and waits for the remaining partitions until their owners have
-//! revoked them. The transitions of its [`MemberState`]:
+//! target's epoch and is assigned the target partitions that no other member owns. It receives the rest once their
+//! owners have revoked them. The transitions of its [`MemberState`]:
 //!
 //! - to `UnrevokedPartitions`: the member owns partitions that are not in its target, or whose topic it no longer
 //!   subscribes to;
@@ -38,7 +38,7 @@ pub struct ReconcileInput<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MustRejoin;
 
-/// Returns the member after its next step, unchanged if there is none.
+/// Returns the member after its next reconciliation step, or unchanged if it has no step to take.
 pub fn reconcile(member: &Member, input: &ReconcileInput<'_>) -> Result<Member, MustRejoin> {
     match member.state {
         MemberState::Stable if member.epoch != input.epoch => Ok(next(member, input)),

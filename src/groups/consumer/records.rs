@@ -91,7 +91,7 @@ impl Draft {
         self.write(Record::ConsumerGroupRegularExpression(regex_key(&self.id, regex), Some(value)));
     }
 
-    /// Deletes a regular expression without subscribers.
+    /// Deletes a regular expression that no member subscribes to any more.
     pub(crate) fn delete_regex(&mut self, regex: &str) {
         self.write(Record::ConsumerGroupRegularExpression(regex_key(&self.id, regex), None));
     }

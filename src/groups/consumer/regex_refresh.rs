@@ -12,13 +12,13 @@ use super::records::Draft;
 use crate::history::NO_MEMBER;
 use crate::{ClusterView, Decision, Effect, Event, Group, GroupId, Groups, State, VisibleTopics};
 
-/// A task that matches a group's regular expressions against the cluster's topics. Clones share their contents.
+/// A task that matches a group's regular expressions against the cluster's topics. It is cheap to clone.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RegexRefresh {
     group: GroupId,
     regexes: Vec<Arc<str>>,
     cluster: Arc<ClusterView>,
-    /// The topics visible to the client whose heartbeat triggered the refresh, as in Apache Kafka.
+    /// The topics visible to the client whose heartbeat triggered the refresh. As in Kafka, only these can match.
     visible_topics: VisibleTopics,
 }
 
@@ -27,7 +27,7 @@ pub struct RegexRefresh {
 pub struct ResolvedRegexes {
     pub(crate) group: GroupId,
     topics: BTreeMap<Arc<str>, BTreeSet<TopicName>>,
-    /// The offset of the metadata image ([`ClusterView::version`]).
+    /// The offset of the metadata image that the topics were taken from ([`ClusterView::version`]).
     version: i64,
 }
 

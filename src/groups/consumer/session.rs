@@ -1,4 +1,4 @@
-//! Opens and writes drafts of a consumer group, and manages the timeouts of its members.
+//! Opens and writes drafts (pending changes) of a consumer group, and manages the timeouts of the group's members.
 
 use std::sync::Arc;
 
@@ -101,8 +101,8 @@ impl Groups {
         self.timers.set(id, Timer::Session(member.id.clone()), now.plus_ms(ms.into()));
     }
 
-    /// Returns the session timeout of a consumer group: its own `consumer.session.timeout.ms`, else
-    /// `group.consumer.session.timeout.ms` (`consumerGroupSessionTimeoutMs`).
+    /// Returns the session timeout of a consumer group: its `consumer.session.timeout.ms` if set, otherwise the
+    /// broker's `group.consumer.session.timeout.ms` (`consumerGroupSessionTimeoutMs`).
     fn session_timeout_ms(&self, id: &str) -> i32 {
         let config = self.group_config(id).and_then(|it| it.consumer_session_timeout_ms);
         config.unwrap_or(self.settings.consumer.session_timeout_ms)

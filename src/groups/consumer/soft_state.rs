@@ -1,4 +1,4 @@
-//! Soft state about topics and consumer groups.
+//! Soft state about topics and consumer groups: state that is kept only in memory and never written to the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -68,7 +68,7 @@ impl Groups {
         }
         let subscribed = draft.group.regex_subscribers();
         let Some((_, last)) = before.resolved_regexes().next() else { return !subscribed.is_empty() };
-        // A last refresh in the future means clock skew, and must not delay this refresh.
+        // With clock skew, the last refresh can appear to be in the future. That must not delay this refresh.
         let passed = wall.ms_since(last.at);
         if (0..=REFRESH_AT_MOST_EVERY_MS).contains(&passed) {
             return false;
@@ -81,7 +81,7 @@ impl Groups {
     }
 
     /// Adds a member's join or changed subscription to the history. `old` and `before` are the member and the group
-    /// before the request. `given` is the client's reason.
+    /// before the request. `given` is the reason that the client gave for joining (KIP-800).
     pub(crate) fn explain_subscription(
         before: &ConsumerGroup,
         (old, new): (&Member, &Member),

@@ -14,7 +14,8 @@ use crate::{ClusterView, Groups};
 
 impl Groups {
     /// Computes the target assignment if there is none for the group epoch, at most once per
-    /// `group.consumer.assignment.interval.ms` (KIP-1263), so that a burst of joins does not compute one per member.
+    /// `group.consumer.assignment.interval.ms` (KIP-1263), so that a burst of joins does not run the assignor once per
+    /// member.
     ///
     /// `wall` is stored as the assignment timestamp. The previous timestamp may come from another coordinator's clock,
     /// and is ignored if it is in the future.
@@ -39,7 +40,7 @@ impl Groups {
         group.assignment_epoch < group.epoch && due
     }
 
-    /// The assignor for members that prefer none: the first of `group.consumer.assignors`.
+    /// The assignor to use if no member names one: the first of `group.consumer.assignors`.
     pub(crate) fn default_assignor(&self) -> Assignor {
         let mut known = self.settings.consumer.assignors.iter().filter_map(|name| Assignor::named(name));
         known.next().unwrap_or(Assignor::Uniform)
@@ -73,7 +74,7 @@ pub(crate) fn subscription<'a>(group: &'a ConsumerGroup, member: &'a Member) -> 
     member.topics.iter().chain(resolved_regex.into_iter().flat_map(|it| it.topics.iter()))
 }
 
-/// Writes the target assignment. Only members whose part has changed, or that had none, get a record.
+/// Writes the target assignment. A member gets a record only if its target is new or has changed.
 fn write(wall: Timestamp, draft: &mut Draft, mut assignment: GroupAssignment) {
     let members: Vec<_> = draft.group.members().map(|member| member.id.clone()).collect();
     for member in members {

@@ -24,7 +24,7 @@ struct Kit {
 }
 
 impl Kit {
-    /// Creates a cluster with the topics `a` with four partitions and `b` with two.
+    /// Creates a cluster with two topics: `a` has four partitions and `b` has two.
     fn new() -> Self {
         Self::with(Settings::default())
     }
@@ -53,7 +53,7 @@ impl Kit {
             return vec![];
         }
         let wrote = step.append.is_some();
-        assert!(!wrote || step.effects.is_empty(), "an effect is released before the commit: {:?}", step.effects);
+        assert!(!wrote || step.effects.is_empty(), "effects should wait for the commit: {:?}", step.effects);
         self.records.extend(step.append.into_iter().flat_map(|append| append.records));
         let mut responses = Vec::new();
         for effect in step.effects.into_iter().chain(self.shard.on_committed(self.shard.next_offset())) {
@@ -69,7 +69,7 @@ impl Kit {
         let request = Request::ConsumerGroupHeartbeat(Box::new(beat));
         match self.event(Event::Request { to: Token(1), request }).pop() {
             Some((_, Response::ConsumerGroupHeartbeat(response))) => response,
-            other => panic!("{other:?}"),
+            other => panic!("expected a ConsumerGroupHeartbeat response, got {other:?}"),
         }
     }
 
@@ -118,9 +118,9 @@ fn a_second_member_waits_until_the_first_has_revoked_partitions() {
     assert_eq!((first.epoch, count(&first)), (2, 4));
     kit.now += 2_000;
     let second = kit.beat(join("m2", &["a"])).unwrap();
-    assert_eq!((second.epoch, count(&second)), (3, 0), "the first member still owns all partitions");
+    assert_eq!((second.epoch, count(&second)), (3, 0), "the first member should still own all partitions");
     let mut revoking = kit.beat(beat("m1", 2, None)).unwrap();
-    assert_eq!((revoking.epoch, count(&revoking)), (2, 2), "a member keeps its epoch while it revokes partitions");
+    assert_eq!((revoking.epoch, count(&revoking)), (2, 2), "m1 should keep its epoch while it revokes partitions");
     assert!(kit.beat(beat("m2", 3, None)).unwrap().assignment.is_none());
     let done = kit.beat(beat("m1", 2, revoking.assignment.take())).unwrap();
     assert_eq!(done.epoch, 3);
@@ -138,7 +138,7 @@ fn a_static_member_that_rejoins_keeps_its_assignment() {
     let first = kit.beat(named(join("m1", &["a"]))).unwrap();
     assert_eq!(kit.beat(named(join("m2", &["a"]))).unwrap_err().code, ErrorCode::UnreleasedInstanceId);
     let again = kit.beat(named(join("m1", &["a"]))).unwrap();
-    assert_eq!(again, first, "the response to its join was lost");
+    assert_eq!(again, first, "a retried join should get the same response");
     kit.beat(named(beat("m1", -2, None))).unwrap();
     let second = kit.beat(named(join("m2", &["a"]))).unwrap();
     assert_eq!((second.epoch, second.assignment), (first.epoch, first.assignment));
@@ -150,7 +150,7 @@ fn a_regex_is_resolved_after_the_heartbeat_that_contains_it() {
     let mut kit = Kit::new();
     let with = |regex: &str| ConsumerGroupHeartbeat { topics: None, regex: Some(regex.into()), ..join("m1", &[]) };
     assert_eq!(kit.beat(with("[")).unwrap_err().code, ErrorCode::InvalidRegularExpression);
-    assert!(kit.group().is_none(), "a rejected heartbeat writes no records");
+    assert!(kit.group().is_none(), "a rejected heartbeat should write no records");
     let joined = kit.beat(with("a|b")).unwrap();
     assert_eq!((joined.epoch, count(&joined)), (1, 0));
     assert_eq!(count(&kit.beat(beat("m1", 1, None)).unwrap()), 6);
@@ -191,7 +191,7 @@ fn a_target_with_a_future_timestamp_delays_no_member() {
 }
 
 #[test]
-fn a_member_without_heartbeats_is_fenced() {
+fn a_member_is_fenced_when_its_session_expires() {
     let mut kit = Kit::new();
     kit.beat(join("m1", &["a"])).unwrap();
     kit.now += 45_000;

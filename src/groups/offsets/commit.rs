@@ -1,4 +1,4 @@
-//! OffsetCommit and TxnOffsetCommit: validation of the committer, and the records.
+//! OffsetCommit and TxnOffsetCommit: validates the committing client and writes the offset records.
 
 use model::{ErrorCode, Timestamp};
 use wire::schema::Tags;
@@ -13,7 +13,7 @@ use crate::{
 /// The maximum length of a string in a record, in bytes.
 const MAX_STRING_LEN: usize = i16::MAX as usize;
 
-/// The client that commits offsets, as a member of a classic or consumer group.
+/// The client that commits offsets. It need not be a member of the group.
 struct Committer<'a> {
     member: &'a str,
     instance: Option<&'a str>,
@@ -75,7 +75,7 @@ impl Groups {
     }
 
     /// Validates the committer. Clients that are not members may commit for a group that does not exist, which creates
-    /// a simple group. For members, a nonexistent group fails with the error `missing`.
+    /// a simple group. If a member commits for such a group, the error code passed as `missing` is returned.
     fn validate_commit(
         &self,
         state: &State,
@@ -124,7 +124,7 @@ impl Groups {
         out: &mut Decision,
         record: impl Fn(OffsetCommitKey, Option<OffsetCommitValue>) -> Record,
     ) -> Result<Vec<RejectedOffset>, ErrorCode> {
-        // Checked first, because each record holds a copy of the group id.
+        // Check the size before building the records: each copies the group id, so they could use a lot of memory.
         if !self.offsets_fit_in_batch(group, &topics) {
             return Err(ErrorCode::UnknownServerError); // The request is committed as a whole or not at all.
         }
@@ -176,14 +176,16 @@ impl Groups {
         longest <= MAX_STRING_LEN && bytes <= self.settings.max_batch_bytes
     }
 
-    /// Returns true if a metadata string exceeds the limit, in UTF-16 code units as Kafka counts.
+    /// Returns true if a metadata string does not fit in a record or exceeds `offset.metadata.max.bytes`. As in Kafka,
+    /// that setting counts UTF-16 code units.
     fn is_too_long(&self, text: &str) -> bool {
         let most = usize::try_from(self.settings.offset_metadata_max_bytes).unwrap_or_default();
         text.len() > MAX_STRING_LEN || (text.len() > most && text.encode_utf16().count() > most)
     }
 }
 
-/// Validates a commit to a classic group (`ClassicGroup.validateOffsetCommit`). A group without soft state is empty.
+/// Validates a commit to a classic group (`ClassicGroup.validateOffsetCommit`). If `classic` is `None`, the group is
+/// empty.
 fn check_classic(classic: Option<&ClassicGroup>, committer: &Committer<'_>) -> Result<(), ErrorCode> {
     let state = classic.map_or(GroupState::Empty, |classic| classic.state);
     if committer.generation < 0 && state == GroupState::Empty {

@@ -30,7 +30,7 @@ impl Groups {
         }
     }
 
-    /// Deletes the expired offsets of a group. Returns true if none are left.
+    /// Deletes the expired offsets of a group. Returns true if the group has no committed or pending offsets left.
     fn expire_offsets(&self, state: &State, now: Timestamp, id: &GroupId, group: &Group, out: &mut Decision) -> bool {
         let Some(topics) = state.offsets.of_group(id) else { return !state.offsets.has_open(id) };
         let Some(base) = self.expiration_base(id, group) else { return false };
@@ -64,8 +64,8 @@ impl Groups {
         now.0.saturating_sub(since.0) >= self.settings.offsets_retention_ms
     }
 
-    /// Returns the base time for offsets of topics without subscribers, or `None` if they do not expire in the group's
-    /// current state (`ClassicGroup.offsetExpirationCondition`).
+    /// Returns the base time for offsets of topics without subscribers, or `None` if those offsets do not expire in the
+    /// group's current state (`ClassicGroup.offsetExpirationCondition`).
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
         let Group::Classic(saved) = group else { return Some(ExpirationBase::Commit) };
         let (state, simple, since) = match self.classic_group(id) {

@@ -10,7 +10,7 @@ schema! {
         group_id: String, 0-0;
     }
 
-    /// A consumer group's epoch, and the hash of what it subscribes to (KIP-1101).
+    /// A consumer group's epoch, and the metadata hash of its subscribed topics (KIP-1101).
     message ConsumerGroupMetadataValue key 3, versions 0-0, flexible 0+ {
         epoch: i32, 0+;
         metadata_hash: i64, 0+, tag 0;
@@ -59,7 +59,7 @@ schema! {
         classic_member_metadata: Option<ClassicMemberMetadata>, 0+, tag 0, default Some(ClassicMemberMetadata::default());
     }
 
-    /// The protocols of a member that uses the classic protocol.
+    /// The session timeout and supported assignors of a member that uses the classic protocol.
     struct ClassicMemberMetadata {
         session_timeout_ms: i32, 0+;
         supported_protocols: Vec<ClassicProtocol>, 0+;
@@ -82,7 +82,7 @@ schema! {
         assignment_timestamp: Timestamp, 0+, tag 0, ignorable true;
     }
 
-    /// A member's key in the target assignment.
+    /// The key of a member's target assignment.
     message ConsumerGroupTargetAssignmentMemberKey key 7, versions 0-0 {
         group_id: String, 0-0;
         member_id: String, 0-0;
@@ -99,7 +99,7 @@ schema! {
         partitions: Vec<PartitionIndex>, 0+;
     }
 
-    /// A member's key for its current assignment.
+    /// The key of a member's current assignment.
     message ConsumerGroupCurrentMemberAssignmentKey key 8, versions 0-0 {
         group_id: String, 0-0;
         member_id: String, 0-0;

@@ -17,7 +17,7 @@ fn at(script: &mut Script, ms: i64) {
 }
 
 #[test]
-fn offsets_of_a_simple_group_expire_after_their_commits() {
+fn retention_in_a_simple_group_counts_from_each_commit() {
     let mut script = script();
     commit(&mut script, committing("t", 5));
     at(&mut script, DAY);
@@ -43,7 +43,7 @@ fn offsets_of_a_simple_group_expire_after_their_commits() {
 }
 
 #[test]
-fn offsets_of_an_empty_group_expire_after_it_became_empty() {
+fn retention_in_an_empty_group_counts_from_when_it_became_empty() {
     let mut script = stable(&["a"]);
     commit(&mut script, OffsetCommit { member: id("a"), generation: 1, ..committing("t", 5) });
     at(&mut script, DAY);
@@ -85,7 +85,7 @@ fn offsets_of_subscribed_topics_do_not_expire() {
 }
 
 #[test]
-fn offsets_of_a_connect_group_do_not_expire() {
+fn offsets_of_a_stable_connect_group_do_not_expire() {
     let mut script = script();
     commit(&mut script, committing("t", 5));
     join(&mut script, 1, JoinGroup { protocol_type: "connect".into(), ..joining("a") });
@@ -163,15 +163,15 @@ fn a_new_coordinator_deletes_offsets_of_deleted_topics() {
     commit(&mut script, OffsetCommit { group: "newer than the view".into(), ..with_id("t", 5) });
     commit(&mut script, OffsetCommit { group: "without topic id".into(), ..committing("t", 5) });
     let mut next = take_over(&script, Settings::default());
-    next.event("view", Event::ClusterView(view.into()));
-    next.event("orphans", Event::DeleteOrphanedOffsets);
-    next.event("again", Event::Expire);
+    next.event("cluster view", Event::ClusterView(view.into()));
+    next.event("delete orphaned offsets", Event::DeleteOrphanedOffsets);
+    next.event("expire", Event::Expire);
     expect![[r#"
-        > view
-        > orphans
+        > cluster view
+        > delete orphaned offsets
         + OffsetCommitKey { group: "g", topic: "t" } = tombstone
         + OffsetCommitKey { group: "g", topic: "u" } = tombstone
-        > again
+        > expire
     "#]]
     .assert_eq(&transcript(&mut next));
 }
@@ -184,9 +184,9 @@ fn offsets_of_a_deleted_topic_are_deleted() {
     commit(&mut script, OffsetCommit { group: "h".into(), ..committing("t", 5) });
     commit(&mut script, OffsetCommit { group: "i".into(), ..with_id("t", 2) });
     script.text();
-    script.event("deleted", Event::TopicsDeleted(vec![("t".into(), uuid(1))]));
+    script.event("topic t is deleted", Event::TopicsDeleted(vec![("t".into(), uuid(1))]));
     expect![[r#"
-        > deleted
+        > topic t is deleted
         + OffsetCommitKey { group: "g", topic: "t" } = tombstone
         + OffsetCommitKey { group: "h", topic: "t" } = tombstone
     "#]]

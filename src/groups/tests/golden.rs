@@ -259,7 +259,7 @@ fn records_of_old_versions_are_decoded() {
     let Some(Record::GroupMetadata(_, Some(read))) =
         Record::decode(&bytes("0002000167"), Some(&bytes(group0))).unwrap()
     else {
-        panic!()
+        panic!("the version 0 record did not decode as GroupMetadata with a value")
     };
     assert_eq!(read, expected);
 }
@@ -267,8 +267,8 @@ fn records_of_old_versions_are_decoded() {
 #[test]
 fn unknown_records_are_skipped_and_malformed_ones_rejected() {
     let share = "000000000001000000000000000000";
-    assert_eq!(Record::decode(&bytes("000b000167"), Some(&bytes(share))), Ok(None), "of a share group");
-    assert_eq!(Record::decode(&bytes("7fff00"), None), Ok(None), "of a later Kafka");
+    assert_eq!(Record::decode(&bytes("000b000167"), Some(&bytes(share))), Ok(None), "should skip share groups");
+    assert_eq!(Record::decode(&bytes("7fff00"), None), Ok(None), "should skip unknown record types");
     assert_eq!(Record::decode(&[0], None), Err(RecordError::NoType));
     assert!(matches!(Record::decode(&bytes("00020005"), None), Err(RecordError::Key { name: "GroupMetadataKey", .. })));
     for value in ["", "00", "0005", "0003"] {
@@ -282,7 +282,7 @@ fn records_of_transactions_need_their_own_kind_of_batch() {
     let producer = ProducerIdAndEpoch { id: ProducerId(4), epoch: ProducerEpoch(1) };
     let plain = Record::OffsetCommit(commit_key(), Some(commit()));
     let pending = plain.clone().in_transaction(producer);
-    assert_eq!(written(&pending), written(&plain), "the bytes are the same");
+    assert_eq!(written(&pending), written(&plain), "a transactional commit should be encoded like a plain one");
     assert_eq!(plain.batch(), BatchKind::Plain);
     assert_eq!(pending.batch(), BatchKind::Transactional(producer));
     let end = Record::EndTransaction(producer, true, 9);
@@ -291,10 +291,10 @@ fn records_of_transactions_need_their_own_kind_of_batch() {
     assert_eq!((hex(&key).as_str(), hex(&value.unwrap()).as_str()), ("00000001", "000000000009"));
 }
 
-/// As written by `MessageUtil.toVersionPrefixedByteBuffer`: a member that uses the consumer protocol has an explicit
-/// null.
+/// For a member that uses the consumer protocol, Kafka writes the tagged field `classic_member_metadata` as an explicit
+/// null. The expected bytes come from `MessageUtil.toVersionPrefixedByteBuffer`.
 #[test]
-fn a_member_without_classic_protocols_has_an_explicit_null() {
+fn absent_classic_member_metadata_is_encoded_as_an_explicit_null() {
     let member = ConsumerGroupMemberMetadataValue {
         instance_id: Some(String::new()),
         rack_id: Some(String::new()),

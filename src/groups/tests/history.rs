@@ -39,7 +39,7 @@ fn the_history_says_who_left_expired_or_changed_its_subscription() {
 }
 
 #[test]
-fn the_second_join_of_a_java_client_has_no_reason_of_its_own() {
+fn the_history_omits_the_reason_for_a_rejoin_after_member_id_required() {
     let mut script = script();
     join(&mut script, 1, JoinGroup { requires_known_member: true, ..joining("a") });
     let reason = Some(format!("need to re-join with the given member-id: {}", id("a")));

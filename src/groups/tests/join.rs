@@ -24,7 +24,7 @@ fn the_initial_rebalance_waits_for_more_members() {
 }
 
 #[test]
-fn the_initial_rebalance_ends_with_the_rebalance_timeout() {
+fn the_initial_rebalance_delay_is_capped_by_the_rebalance_timeout() {
     let mut script = script();
     let hasty = |name| JoinGroup { rebalance_timeout_ms: 7_000, ..joining(name) };
     for (client, name) in [(1, "a"), (2, "b"), (3, "c"), (4, "d")] {
@@ -68,7 +68,7 @@ fn a_new_member_rejoins_with_the_member_id_it_received() {
 }
 
 #[test]
-fn an_unused_member_id_expires() {
+fn a_pending_member_expires() {
     let mut script = script();
     join(&mut script, 1, JoinGroup { requires_known_member: true, ..joining("a") });
     pass(&mut script, 10_000);
@@ -85,7 +85,7 @@ fn an_unused_member_id_expires() {
 }
 
 #[test]
-fn an_unused_member_id_delays_a_rebalance_until_it_expires() {
+fn a_rebalance_waits_until_a_pending_member_expires() {
     let mut script = stable(&["a"]);
     join(&mut script, 2, JoinGroup { requires_known_member: true, ..joining("b") });
     join(&mut script, 1, rejoining("a"));
@@ -103,24 +103,24 @@ fn an_unused_member_id_delays_a_rebalance_until_it_expires() {
 #[test]
 fn invalid_joins_are_rejected() {
     let mut script = script();
-    join(&mut script, 1, JoinGroup { group: "".into(), member: "m".into(), ..joining("no group") });
-    join(&mut script, 1, JoinGroup { session_timeout_ms: 5_999, ..joining("short") });
-    join(&mut script, 1, JoinGroup { session_timeout_ms: 1_800_001, ..joining("long") });
-    join(&mut script, 1, JoinGroup { protocol_type: "x".repeat(40_000), ..joining("large") });
-    join(&mut script, 1, JoinGroup { member: "m".into(), ..joining("unknown") });
-    join(&mut script, 1, JoinGroup { protocols: vec![], ..joining("unable") });
+    join(&mut script, 1, JoinGroup { group: "".into(), member: "m".into(), ..joining("empty-group-id") });
+    join(&mut script, 1, JoinGroup { session_timeout_ms: 5_999, ..joining("short-session-timeout") });
+    join(&mut script, 1, JoinGroup { session_timeout_ms: 1_800_001, ..joining("long-session-timeout") });
+    join(&mut script, 1, JoinGroup { protocol_type: "x".repeat(40_000), ..joining("huge-protocol-type") });
+    join(&mut script, 1, JoinGroup { member: "m".into(), ..joining("unknown-member") });
+    join(&mut script, 1, JoinGroup { protocols: vec![], ..joining("no-protocols") });
     expect![[r#"
-        > no group joins
+        > empty-group-id joins
         < Response { to: Token(1), body: JoinGroup(JoinGroupResult { error: INVALID_GROUP_ID, member: "m", .. }) }
-        > short joins
+        > short-session-timeout joins
         < Response { to: Token(1), body: JoinGroup(JoinGroupResult { error: INVALID_SESSION_TIMEOUT, member: "", .. }) }
-        > long joins
+        > long-session-timeout joins
         < Response { to: Token(1), body: JoinGroup(JoinGroupResult { error: INVALID_SESSION_TIMEOUT, member: "", .. }) }
-        > large joins
+        > huge-protocol-type joins
         < Response { to: Token(1), body: JoinGroup(JoinGroupResult { error: UNKNOWN_SERVER_ERROR, member: "", .. }) }
-        > unknown joins
+        > unknown-member joins
         < Response { to: Token(1), body: JoinGroup(JoinGroupResult { error: UNKNOWN_MEMBER_ID, member: "m", .. }) }
-        > unable joins
+        > no-protocols joins
         + GroupMetadataKey { group: "g" } = GroupMetadataValue { current_state_timestamp: 0 }
         < Response { to: Token(1), body: JoinGroup(JoinGroupResult { error: INCONSISTENT_GROUP_PROTOCOL, member: "", .. }) }
     "#]]

@@ -28,7 +28,7 @@ pub(super) fn take_over(script: &Script, settings: Settings) -> Script {
     next
 }
 
-/// Sends a request of the client with this number, which is also the token of all its requests.
+/// Sends a request from a client. The number `client` is used as the request's token.
 pub(super) fn send(script: &mut Script, client: u64, title: &str, request: Request) {
     script.event(title, Event::Request { to: Token(client), request });
 }
@@ -59,7 +59,7 @@ pub(super) fn protocol(name: &str) -> Protocol {
     Protocol { name: name.into(), metadata: subscription(&["t"]) }
 }
 
-/// A join of a new member to the group `g`. The client predates KIP-394, so it needs no second join.
+/// A JoinGroup request from a new member of the group `g`. The client predates KIP-394, so it needs no second join.
 pub(super) fn joining(client: &str) -> JoinGroup {
     JoinGroup {
         group: "g".into(),
@@ -87,7 +87,7 @@ pub(super) fn id(name: &str) -> String {
     format!("{name}-00000000-0000-0000-0000-000000000000")
 }
 
-/// A random id for another incarnation of a static member.
+/// A fixed UUID, for a topic id or for the member id of a restarted static member.
 pub(super) fn uuid(n: u8) -> Uuid {
     Uuid::from_bytes([n; 16])
 }
@@ -134,8 +134,7 @@ pub(super) fn leave(script: &mut Script, client: u64, members: Vec<MemberIdentit
     send(script, client, "leave", Request::LeaveGroup(LeaveGroup { group: "g".into(), members }));
 }
 
-/// A stable group of these dynamic members, at 6 s. The first one is the group leader. The transcript starts
-/// afterwards.
+/// A stable group of these dynamic members, led by the first. The clock is at 6 s, and the transcript is empty.
 pub(super) fn stable(names: &[&str]) -> Script {
     let mut script = script();
     for (client, name) in (1..).zip(names) {
@@ -155,7 +154,7 @@ pub(super) fn assigned(script: &mut Script, names: &[&str], generation: i32) {
     }
 }
 
-/// An offset for `topic`-0, from a client that is not a member.
+/// An OffsetCommit request for partition 0 of `topic`, from a client that is not a member.
 pub(super) fn committing(topic: &str, offset: i64) -> OffsetCommit {
     OffsetCommit {
         group: "g".into(),

@@ -6,13 +6,13 @@ use super::kit::*;
 use crate::*;
 
 #[test]
-fn leaving_triggers_a_rebalance_or_leaves_an_empty_group() {
+fn leaving_triggers_a_rebalance_or_empties_the_group() {
     let mut script = stable(&["a", "b"]);
     leave(&mut script, 1, vec![leaving(&id("a"), None)]);
     heartbeat(&mut script, 2, heartbeat_of("b", 1));
     join(&mut script, 2, rejoining("b"));
     leave(&mut script, 2, vec![leaving(&id("b"), None)]);
-    assert_eq!(script.shard.machine().next_deadline(), None, "nothing is left");
+    assert_eq!(script.shard.machine().next_deadline(), None, "no timer should be running");
     expect![[r#"
         > leave
         < Response { to: Token(1), body: LeaveGroup(Ok([LeaveMemberResult { member: "a", instance: None, error: NONE }])) }
@@ -33,14 +33,14 @@ fn several_members_leave_at_once_and_unknown_ones_get_an_error() {
     send(
         &mut script,
         1,
-        "leave nowhere",
+        "leave an unknown group",
         Request::LeaveGroup(LeaveGroup { group: "other".into(), members: vec![leaving("m", Some("i"))] }),
     );
     send(&mut script, 1, "leave", Request::LeaveGroup(LeaveGroup { group: "".into(), members: vec![] }));
     expect![[r#"
         > leave
         < Response { to: Token(1), body: LeaveGroup(Ok([LeaveMemberResult { member: "a", instance: None, error: NONE }, LeaveMemberResult { member: "stranger", instance: None, error: UNKNOWN_MEMBER_ID }, LeaveMemberResult { member: "b", instance: "i", error: UNKNOWN_MEMBER_ID }])) }
-        > leave nowhere
+        > leave an unknown group
         < Response { to: Token(1), body: LeaveGroup(Ok([LeaveMemberResult { member: "m", instance: "i", error: UNKNOWN_MEMBER_ID }])) }
         > leave
         < Response { to: Token(1), body: LeaveGroup(Err(INVALID_GROUP_ID)) }
@@ -48,7 +48,7 @@ fn several_members_leave_at_once_and_unknown_ones_get_an_error() {
 }
 
 #[test]
-fn an_unused_member_id_can_leave() {
+fn a_pending_member_can_leave() {
     let mut script = stable(&["a"]);
     join(&mut script, 2, JoinGroup { requires_known_member: true, ..joining("b") });
     join(&mut script, 1, rejoining("a"));

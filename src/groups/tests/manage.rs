@@ -37,7 +37,7 @@ fn a_group_is_described_in_each_of_its_states() {
     describe_state(&mut script);
     describe(&mut script, "other");
     let old = DescribeGroup { group: "other".into(), knows_missing_groups: false };
-    send(&mut script, 9, "describe to an old client", Request::DescribeGroup(old));
+    send(&mut script, 9, "describe from an old client", Request::DescribeGroup(old));
     text += &transcript(&mut script);
     expect![[r#"
         > describe
@@ -50,7 +50,7 @@ fn a_group_is_described_in_each_of_its_states() {
         < Response { to: Token(9), body: DescribeGroup(DescribedGroup { error: NONE, message: None, state: "Empty", protocol_type: "consumer", protocol: "", members: [] }) }
         > describe
         < Response { to: Token(9), body: DescribeGroup(DescribedGroup { error: GROUP_ID_NOT_FOUND, message: "Group other not found.", state: "Dead", protocol_type: "", protocol: "", members: [] }) }
-        > describe to an old client
+        > describe from an old client
         < Response { to: Token(9), body: DescribeGroup(DescribedGroup { error: NONE, message: None, state: "Dead", protocol_type: "", protocol: "", members: [] }) }
     "#]].assert_eq(&text);
 }
@@ -105,7 +105,7 @@ fn a_group_without_members_is_deleted_with_its_offsets() {
 }
 
 #[test]
-fn an_unused_member_id_does_not_prevent_deletion() {
+fn a_pending_member_does_not_prevent_deletion() {
     let mut script = script();
     join(&mut script, 1, JoinGroup { requires_known_member: true, ..joining("a") });
     script.text();

@@ -37,7 +37,7 @@ fn a_commit_is_acknowledged_once_its_records_are_committed() {
 }
 
 #[test]
-fn an_unknown_group_accepts_commits_only_from_clients_without_membership() {
+fn an_unknown_group_accepts_commits_only_without_a_generation() {
     let mut script = script();
     commit(&mut script, OffsetCommit { generation: 0, ..committing("t", 5) });
     commit(&mut script, OffsetCommit { generation: 0, knows_epochs: false, ..committing("t", 5) });
@@ -62,7 +62,7 @@ fn an_unknown_group_accepts_commits_only_from_clients_without_membership() {
 }
 
 #[test]
-fn members_commit_in_their_generation() {
+fn a_commit_needs_a_known_member_and_the_current_generation() {
     let mut script = stable(&["a"]);
     commit(&mut script, as_member("a", 1));
     commit(&mut script, as_member("a", 2));
@@ -92,7 +92,7 @@ fn members_commit_in_their_generation() {
 }
 
 #[test]
-fn commits_during_a_rebalance() {
+fn commits_are_accepted_in_the_join_phase_but_not_in_the_sync_phase() {
     let mut script = stable(&["a", "b"]);
     join(&mut script, 1, rejoining("a"));
     commit(&mut script, as_member("b", 1));

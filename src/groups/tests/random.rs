@@ -1,6 +1,6 @@
-//! Random requests, timeouts and failures in any order. Each request gets exactly one response, never before the
-//! commit, a partition has one owner per generation, generations only grow, and replaying the records restores the
-//! state.
+//! Random requests, timeouts and failures in any order. Each request must get exactly one response, and only after the
+//! records that it depends on are committed. The test also checks that a partition has one owner per generation, that
+//! generations never decrease, and that replaying the records restores the state.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ enum Action {
     Pass(i64),
     Expire,
     TopicDeleted(usize),
-    /// The first clients of a group rejoin, and those that received a generation sync, in reverse order.
+    /// The first `clients` clients of a group rejoin, and then send SyncGroup in reverse order.
     Settle {
         group: usize,
         clients: usize,
@@ -76,7 +76,7 @@ enum Action {
     Replicate(i64),
     /// The leadership moves to another broker and back.
     Move,
-    /// The log rejects the next appends.
+    /// The log rejects this many upcoming appends.
     Reject(u8),
     /// The wall clock jumps by this many milliseconds.
     Clock(i64),
@@ -118,7 +118,7 @@ fn action() -> impl Strategy<Value = Action> {
 struct Client {
     member: String,
     generation: i32,
-    /// The members of the group that it leads.
+    /// The members of the group, if this client is the group leader.
     group_members: Vec<String>,
 }
 
@@ -127,9 +127,9 @@ struct Client {
 struct Pending {
     group: usize,
     client: usize,
-    /// The state of the client when it sent the request. It may have rejoined under another id since.
+    /// The state of the client when it sent the request. The client may have rejoined under another id since.
     sent_as: Client,
-    /// The offset that must be committed before the response.
+    /// The offset that the high watermark must reach before the response is sent.
     needs: Offset,
 }
 
@@ -147,7 +147,7 @@ struct World {
     pending: BTreeMap<Token, Pending>,
     tokens: u64,
     clients: BTreeMap<(usize, usize), Client>,
-    /// The largest generation in any response, by group.
+    /// The largest generation written to the log, by group.
     generations: BTreeMap<usize, i32>,
     /// The member that was assigned each partition, by group and generation.
     owners: BTreeMap<(usize, i32, Vec<u8>), String>,
@@ -204,7 +204,7 @@ impl World {
             self.failed(failed);
             return;
         }
-        assert!(append.is_none() || effects.is_empty(), "an effect is released before the commit: {effects:?}");
+        assert!(append.is_none() || effects.is_empty(), "effects should wait for the commit: {effects:?}");
         for record in append.into_iter().flat_map(|append| append.records) {
             self.written(&record);
             if let (Record::GroupMetadata(key, _), true) = (&record, concerns_members) {
@@ -216,7 +216,7 @@ impl World {
         self.on_responses(effects);
     }
 
-    /// Removes requests that fail. Each of them must be pending.
+    /// Removes the failed requests from `pending`, which must contain them.
     fn failed(&mut self, effects: Vec<Effect>) {
         for to in responses(effects).map(|(to, _)| to) {
             assert!(self.pending.remove(&to).is_some(), "{to:?} is not pending");
@@ -268,7 +268,7 @@ impl World {
 
     fn generation(&mut self, group: usize, generation: i32) {
         let last = self.generations.entry(group).or_default();
-        assert!(generation >= *last, "generation {generation} of {group} comes after {last}");
+        assert!(generation >= *last, "group {group} went back from generation {last} to {generation}");
         *last = generation;
     }
 
@@ -277,7 +277,7 @@ impl World {
             let Some(Pending { group, client, sent_as, needs }) = self.pending.remove(&to) else {
                 panic!("{to:?} is not pending: {body:?}")
             };
-            assert!(needs <= self.committed, "{to:?} gets its response before the commit");
+            assert!(needs <= self.committed, "{to:?} should get no response before the commit");
             match body {
                 Response::JoinGroup(joined) => self.joined(group, client, joined),
                 Response::SyncGroup(synced) if synced.error == ErrorCode::None => {
@@ -326,7 +326,7 @@ impl World {
     }
 
     /// Moves the leadership away and back. Uncommitted records are lost. Each pending request must be parked in the
-    /// shard or in a group, so that it can fail.
+    /// shard or in a group, where it can be found and answered with an error.
     fn move_away_and_back(&mut self) {
         let over = self.shard.on_resigned();
         self.failed(over);
@@ -468,6 +468,6 @@ proptest! {
         assert_eq!(world.shard.machine().next_deadline(), None);
         let is_empty = |group: &Group| matches!(group, Group::Classic(saved) if saved.members.is_empty());
         assert!(world.shard.latest().groups.values().all(is_empty), "{:?}", world.shard.latest().groups);
-        assert_eq!(world.replayed(), *world.shard.latest(), "replaying the records restores the state");
+        assert_eq!(world.replayed(), *world.shard.latest(), "replaying the records should restore the state");
     }
 }

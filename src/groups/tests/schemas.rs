@@ -17,7 +17,7 @@ fn every_schema_equals_kafkas() {
     let mut names: Vec<_> = Record::LAYOUTS.iter().map(|layout| layout.name).collect();
     names.sort();
     let ours = schemas.keys().filter(|name| !name.starts_with("ShareGroup") && !name.starts_with("StreamsGroup"));
-    assert_eq!(names, ours.collect::<Vec<_>>(), "no record is missing, none is invented");
+    assert_eq!(names, ours.collect::<Vec<_>>(), "the record types should be the same as Kafka's");
     for layout in Record::LAYOUTS {
         let schema = &schemas[layout.name];
         assert_eq!(i64::from(layout.key), schema["apiKey"].as_i64().unwrap(), "{}", layout.name);
@@ -27,7 +27,7 @@ fn every_schema_equals_kafkas() {
     }
 }
 
-/// Checks the fields of `of`. A structure may be declared in the common structs of `schema`.
+/// Compares the fields of `layout` with those in the JSON object `of`, or else in the `commonStructs` of `schema`.
 fn check_fields(layout: &Layout, of: &Value, schema: &Value) {
     let common = schema["commonStructs"].as_array();
     let common = common.and_then(|all| all.iter().find(|it| it["name"] == layout.name));
@@ -40,7 +40,7 @@ fn check_fields(layout: &Layout, of: &Value, schema: &Value) {
         assert_eq!(field.versions, versions(&json["versions"]), "{at}");
         assert_eq!(field.tag.map(i64::from), json["tag"].as_i64(), "{at}");
         if field.tag.is_some() {
-            assert_eq!(field.versions, versions(&json["taggedVersions"]), "{at}: tagged in all its versions");
+            assert_eq!(field.versions, versions(&json["taggedVersions"]), "{at} should be tagged in all its versions");
         }
         assert_eq!(field.nullable, versions(&json["nullableVersions"]), "{at}");
         assert_eq!(field.ignorable, json["ignorable"].as_bool().unwrap_or(false), "{at}");
@@ -103,7 +103,7 @@ fn text(json: &Value) -> &str {
 fn read_schemas(libs: &str) -> BTreeMap<String, Value> {
     let jar = std::fs::read_dir(libs).unwrap().map(|entry| entry.unwrap().path());
     let mut jar = jar.filter(|path| path.to_string_lossy().contains("/kafka-group-coordinator-4"));
-    let jar = jar.next().expect("the jar kafka-group-coordinator is in OTTLA_KAFKA_LIBS");
+    let jar = jar.next().expect("OTTLA_KAFKA_LIBS should contain the kafka-group-coordinator jar");
     let out = Command::new("unzip").args(["-p"]).arg(jar).arg("common/message/*.json").output().unwrap();
     let plain: String = String::from_utf8(out.stdout)
         .unwrap()

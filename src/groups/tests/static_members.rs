@@ -16,7 +16,7 @@ fn group() -> Script {
     script
 }
 
-/// A join of another incarnation of a static member.
+/// The JoinGroup request of a static member that has restarted.
 fn restarted(name: &str) -> JoinGroup {
     JoinGroup { random_id: uuid(1), ..joining_static(name) }
 }
@@ -54,7 +54,7 @@ fn a_static_leader_that_restarts_must_skip_the_assignment() {
 }
 
 #[test]
-fn an_old_client_that_leads_receives_its_old_member_id_as_leader() {
+fn a_restarted_leader_without_kip_814_sees_its_previous_member_id_as_the_leader() {
     let mut script = group();
     join(&mut script, 3, JoinGroup { supports_skipping_assignment: false, ..restarted("a") });
     expect![[r#"

@@ -5,7 +5,7 @@ use expect_test::expect;
 use super::kit::*;
 use crate::*;
 
-/// A group whose two members have joined and not synced, at 6 s.
+/// A group whose two members have joined but not yet synced. The clock is at 6 s.
 fn joined() -> Script {
     let mut script = script();
     join(&mut script, 1, joining("a"));
@@ -184,7 +184,7 @@ fn a_member_with_a_parked_request_does_not_expire() {
 fn a_group_is_empty_when_all_members_have_expired() {
     let mut script = stable(&["a", "b"]);
     pass(&mut script, 100_000);
-    assert_eq!(script.shard.machine().next_deadline(), None, "nothing is left");
+    assert_eq!(script.shard.machine().next_deadline(), None, "no timer should be running");
     expect![[r#"
         > 16000 ms
         > 16000 ms

@@ -84,7 +84,7 @@ fn offsets_of_an_aborted_transaction_are_dropped() {
 }
 
 #[test]
-fn the_later_commit_wins_whenever_the_transaction_ends() {
+fn the_later_commit_wins_regardless_of_when_the_transaction_ends() {
     let mut script = script();
     pending(&mut script, 1, "t", 5);
     commit(&mut script, committing("t", 7));
@@ -98,7 +98,7 @@ fn the_later_commit_wins_whenever_the_transaction_ends() {
 }
 
 #[test]
-fn a_deleted_offset_does_not_return_when_its_transaction_is_committed() {
+fn a_deleted_offset_does_not_reappear_when_its_transaction_is_committed() {
     let mut script = script();
     pending(&mut script, 1, "t", 5);
     pending(&mut script, 1, "u", 6);
@@ -181,7 +181,7 @@ fn a_group_with_open_transactions_does_not_expire() {
 }
 
 #[test]
-fn a_new_coordinator_returns_offsets_before_they_are_committed_again() {
+fn a_new_coordinator_returns_offsets_loaded_from_above_the_high_watermark() {
     let mut first = script();
     let request = Request::OffsetCommit(committing("t", 5));
     let append = first.shard.on_event(first.now, Event::Request { to: Token(1), request }).append.unwrap();
@@ -211,7 +211,7 @@ fn a_fetch_of_stable_offsets_waits_until_pending_ones_are_replicated() {
     let fetch = OffsetFetch { topics: Some(vec![topic]), ..stable_fetch() };
     assert_eq!(send(Request::OffsetFetch(fetch.clone())), []);
     let unsettled = send(Request::OffsetFetch(OffsetFetch { require_stable: false, ..fetch }));
-    assert_eq!(unsettled.len(), 1, "other fetches return the committed offset at once");
+    assert_eq!(unsettled.len(), 1, "a fetch without `require_stable` should not wait");
     let released = format!("{:?}", shard.on_committed(Offset(1)));
     assert!(released.contains("TxnOffsetCommit(Ok([]))") && released.contains("UNSTABLE_OFFSET_COMMIT"), "{released}");
 }

@@ -76,8 +76,8 @@ pub fn write_whole(path: impl AsRef<Path>, bytes: &[u8]) -> io::Result<()> {
     write(path.as_ref(), bytes, true)
 }
 
-/// Writes a file as [`write_atomically`] does, but syncs nothing: the file survives a process crash at any time, but a
-/// machine crash only once it has been synced.
+/// Writes a file as [`write_atomically`] does, but syncs nothing: the replacement is atomic if the process crashes, but
+/// a power cut may damage the file until it has been synced.
 pub fn replace(path: impl AsRef<Path>, bytes: &[u8]) -> io::Result<()> {
     write(path.as_ref(), bytes, false)
 }

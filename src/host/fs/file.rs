@@ -119,7 +119,7 @@ impl File {
     }
 
     /// Returns the length in bytes, from the file system.
-    #[allow(clippy::len_without_is_empty, reason = "no caller needs it")]
+    #[allow(clippy::len_without_is_empty, reason = "no caller needs `is_empty`")]
     pub fn len(&self) -> io::Result<u64> {
         self.0.metadata().map(|m| m.len())
     }
@@ -173,7 +173,7 @@ impl File {
     }
 
     /// Reads from the page cache at a position. Returns the number of bytes read, or `None` if the read would block on
-    /// the disk. Where the file system does not support this, reads as [`File::read_at`] does.
+    /// the disk. Where the file system does not support non-blocking reads, falls back to [`File::read_at`].
     pub fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
         loop {
             let mut slices = [IoSliceMut::new(buffer)];
@@ -242,7 +242,7 @@ mod tests {
         file.allocate(4096).unwrap();
         assert_eq!(file.len().unwrap(), 4096);
         file.allocate(16).unwrap();
-        assert_eq!(file.len().unwrap(), 4096, "allocating never shortens");
+        assert_eq!(file.len().unwrap(), 4096, "allocating should never shorten the file");
     }
 
     #[test]

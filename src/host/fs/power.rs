@@ -1,14 +1,15 @@
 //! Simulates power cuts for tests: records every change below a directory, and writes the directory as a power cut
 //! would leave it.
 //!
-//! Call [`Disk::watch`], run the code under test (with [`Disk::cut_in`] to choose the moment), then [`Disk::leave`].
+//! Call [`Disk::watch`], run the code under test (with [`Disk::cut_in`] to choose the moment), then call
+//! [`Disk::leave`] to write out what survives.
 //!
 //! The model is a journaling file system with data outside of the journal, as ext4 (`data=ordered`) and xfs are:
 //!
-//! - Creations, removals, renames and truncations are journaled: a cut preserves a prefix of them, which includes all
+//! - Creations, removals, renames and truncations are journaled: a cut preserves a prefix of them, including all those
 //!   that a sync covers. None is durable unless all earlier ones are, because both file systems have a single journal.
 //! - Data that was not synced is present or missing page by page. A file may end anywhere between its old and its new
-//!   length, with zeros where pages are missing. Its length is journaled too: a file is never extended by a write that
+//!   length, with zeros where pages are missing. The length is journaled too: a file is never extended by a write that
 //!   came after a lost journal entry.
 //! - POSIX guarantees that a new name is durable only after its directory was synced. If the test asks for it
 //!   ([`Names::Posix`]), such a name may also be missing although later changes are present.
@@ -69,7 +70,7 @@ enum Entry {
     Link(usize, String, usize),
     Unlink(usize, String),
     Rename((usize, String), (usize, String)),
-    /// Truncates a file; the length is in its node.
+    /// A file was truncated. The new length is recorded in the file's [`Node`].
     Truncate,
 }
 
@@ -284,7 +285,7 @@ impl State {
         for (place, node) in below {
             self.unlink(place, node);
         }
-        // Another file may reuse its inode.
+        // Forget the inode, because another file may reuse it.
         self.by_inode.retain(|_, other| *other != node);
         self.unsynced_names.remove(&place);
         self.journal(Entry::Unlink(place.0, place.1));

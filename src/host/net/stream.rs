@@ -26,7 +26,8 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Connects. Only the system's timeout applies: wrap it in `task::timeout`. Errors name the address.
+    /// Connects. Only the operating system's timeout applies, so wrap the call in `task::timeout`. Errors name the
+    /// address.
     pub async fn connect(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
         let named = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(named)?;
@@ -89,8 +90,8 @@ impl ReadHalf {
         self.inner.readable().await
     }
 
-    /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Completes only
-    /// on Linux. Cancel-safe.
+    /// Waits until the peer has closed the connection or its sending half, even if unread bytes remain. Never completes
+    /// on systems other than Linux. Cancel-safe.
     pub async fn closed(&self) {
         #[cfg(target_os = "linux")]
         // With PRIORITY interest, tokio wakes the task at the end of the stream, but not when data arrives.
@@ -219,7 +220,7 @@ mod tests {
         });
         let mut got = bytes::BytesMut::new();
         while from_server.read(&mut got).await.unwrap() > 0 {}
-        assert_eq!(sending.await.unwrap(), 3_000_000, "0 is the end of the file");
+        assert_eq!(sending.await.unwrap(), 3_000_000, "`send_file` should return 0 only at the end of the file");
         assert!(got[..] == content[10..]);
     }
 

@@ -1,4 +1,4 @@
-//! Two nodes in one process, a week apart.
+//! Tests that simulated nodes in one process have separate clocks and random numbers.
 
 use std::num::NonZeroUsize;
 use std::sync::Barrier;
@@ -35,10 +35,10 @@ async fn readings() -> Vec<(&'static str, Timestamp)> {
         ("the node itself", now()),
         ("a task", task::spawn(async { now() }).await.unwrap()),
         ("a task that waited", task::spawn(late).await.unwrap()),
-        ("a task of a set", set.join_next().await.unwrap().unwrap()),
+        ("a task in a JoinSet", set.join_next().await.unwrap().unwrap()),
         ("an essential task", received.recv().unwrap()),
         ("a blocking call", task::blocking(now).await.unwrap()),
-        ("a task of a blocking call", nested.await.unwrap()),
+        ("a task started by a blocking call", nested.await.unwrap()),
         ("a long computation", task::cpu_bound(async { now() }).await),
         ("a thread", task::spawn_thread("test", now).unwrap().join().unwrap()),
         ("the first of two threads", in_parallel[0]),
@@ -94,9 +94,9 @@ async fn a_changed_wall_clock_affects_one_node_and_no_deadlines() {
     assert_eq!(systems[1].run(async { (now(), steady()) }).await, (later, later));
 }
 
-/// A future that is dropped may hold values that read the clock or start tasks when they are dropped.
+/// A future may hold values whose destructors read the clock or start tasks.
 #[tokio::test]
-async fn a_task_ends_on_the_system_of_its_node() {
+async fn a_future_is_dropped_on_the_system_of_its_node() {
     struct ReadOnDrop(mpsc::Sender<Timestamp>);
     impl Drop for ReadOnDrop {
         fn drop(&mut self) {
@@ -117,5 +117,5 @@ async fn a_task_ends_on_the_system_of_its_node() {
     let times: Vec<_> = received.into_iter().collect();
     assert_eq!(times.len(), 3);
     assert!(times.iter().all(|time| (0..60_000).contains(&time.ms_since(START))), "{times:?}");
-    assert!(clock::now() < START, "the panic has left the system");
+    assert!(clock::now() < START, "the thread should be back on the real clock after the panic");
 }

@@ -50,7 +50,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_wait_ends_at_the_deadline() {
         let (start, changed) = (monotonic(), Notify::new());
-        assert_eq!(wait_for_until(start, &changed, || Some(7)).await, Some(7), "the deadline has passed already");
+        assert_eq!(wait_for_until(start, &changed, || Some(7)).await, Some(7), "the check should run at least once");
         let mut checks = 0;
         let waiting = wait_for_until(start.plus_ms(100), &changed, || {
             checks += 1;

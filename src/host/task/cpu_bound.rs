@@ -1,5 +1,5 @@
-//! Runs long computations apart from the runtime's other tasks, so that heartbeats, votes and small requests do not
-//! wait for them.
+//! Runs long computations separately from the runtime's other tasks, so that heartbeats, votes and small requests do
+//! not wait for them.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -24,9 +24,10 @@ thread_local! {
     static IS_CPU_BOUND: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs a future that computes for milliseconds or seconds between two awaits. Each poll gets a thread of its own while
-/// the runtime's threads continue with other tasks, and first waits for one of a few permits. The future should await
-/// [`TimeSlice::yield_if_over`] now and then, to release its permit to others. Calls may be nested.
+/// Runs a future that computes for milliseconds or seconds between two awaits. Each poll first waits for a permit,
+/// which limits the number of concurrent computations. It then runs on a thread of its own, while the runtime continues
+/// with other tasks. The future should await [`TimeSlice::yield_if_over`] now and then, to release its permit to
+/// others. Calls may be nested.
 pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
     loop {

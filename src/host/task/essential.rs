@@ -15,7 +15,7 @@ use super::{JoinHandle, sleep, spawn};
 /// Delay between a panic and the restart of the task.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-/// The reason for a failure. The first one set is kept, and any number of tasks may wait for it.
+/// The reason for a failure. Only the first reason is kept, and any number of tasks may wait for it.
 #[derive(Debug, Default)]
 pub struct Failure {
     reason: OnceLock<String>,
@@ -74,7 +74,8 @@ impl Essential {
 }
 
 /// Runs the future that `make` returns, and restarts it one second after a panic. Use it for work whose failure must
-/// not stop the node, such as that for one leader or one partition. Returns when a future completes without a panic.
+/// not stop the node, such as work that concerns a single leader or partition. Returns when a future completes without
+/// a panic.
 pub async fn restart_on_panic<F: Future<Output = ()>>(name: &'static str, make: impl Fn() -> F) {
     while let Err(panic) = catch_future_panic(make()).await {
         tracing::error!(task = name, panic, "a task panicked and is restarted");
@@ -117,7 +118,7 @@ mod tests {
     #[tokio::test]
     async fn the_panic_of_an_essential_task_is_reported_with_its_name() {
         let tasks = Essential::default();
-        tasks.spawn("one that ends in order", async {}).await.unwrap();
+        tasks.spawn("one that ends normally", async {}).await.unwrap();
         let aborted = tasks.spawn("one that is aborted", std::future::pending());
         aborted.abort();
         assert!(aborted.await.unwrap_err().is_cancelled());

@@ -7,7 +7,7 @@ use crate::system;
 /// Tasks that are awaited together, in the order in which they end. Tokio's `JoinSet`, except that its tasks run on the
 /// caller's [`System`](system::System). Dropping the set aborts the tasks.
 #[derive(Debug)]
-#[allow(clippy::disallowed_types, reason = "this is the type to use instead")]
+#[allow(clippy::disallowed_types, reason = "this wrapper replaces the disallowed type")]
 pub struct JoinSet<T>(tokio::task::JoinSet<T>);
 
 impl<T> Default for JoinSet<T> {
@@ -51,7 +51,7 @@ impl<T: 'static> JoinSet<T> {
         self.0.try_join_next()
     }
 
-    /// Waits for all tasks, and returns their results in the order in which they ended. Panics if one of them did.
+    /// Waits for all tasks, and returns their results in the order in which they ended. Panics if a task panicked.
     pub async fn join_all(self) -> Vec<T> {
         self.0.join_all().await
     }

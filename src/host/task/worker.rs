@@ -44,7 +44,7 @@ impl Worker {
         Self { name, task: spawn(work(StopSignal(stop))), _running: running }
     }
 
-    /// Stops the task after the work in progress, and waits for it to exit.
+    /// Lets the task finish its current work, and waits for it to exit.
     pub async fn stop(self) {
         Self::stop_all([self]).await;
     }
@@ -108,7 +108,7 @@ mod tests {
             }
         });
         sleep(SECOND * 26).await;
-        assert_eq!(rounds.load(Relaxed), 1, "the second round is in progress");
+        assert_eq!(rounds.load(Relaxed), 1, "the second round should still be in progress");
         worker.stop().await;
         assert_eq!((rounds.load(Relaxed), start.elapsed_ms()), (2, 30_000));
 
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_cancelled_worker_has_ended() {
+    async fn cancel_waits_until_the_worker_has_ended() {
         let held = Arc::new(());
         let work = held.clone();
         let worker = Worker::restarted("test", move |_| {

@@ -40,7 +40,7 @@ impl ResourceType {
 pub struct ConfigResource {
     /// The type.
     pub kind: ResourceType,
-    /// The name; empty for all brokers.
+    /// The name; empty for the cluster-wide broker defaults.
     pub name: String,
 }
 

@@ -32,8 +32,8 @@ pub struct Partition {
     pub adding_replicas: Vec<NodeId>,
     /// The eligible leader replicas: outside the ISR, but with all committed records (KIP-966).
     pub elr: Vec<NodeId>,
-    /// The last known leader while the partition is leaderless (`lastKnownElr`). It is elected as a last resort if both
-    /// the ISR and the ELR are empty.
+    /// While the partition is leaderless, holds its last known leader (`lastKnownElr`). That broker is elected as a
+    /// last resort if both the ISR and the ELR are empty.
     pub last_known_elr: Vec<NodeId>,
     /// The leader, or [`NodeId::NONE`].
     pub leader: NodeId,

@@ -18,7 +18,7 @@ schema! {
         value: f64, 0+;
         remove: bool, 0+;
     }
-    /// One type and name of a quota entity. A null name stands for the default entity of that type.
+    /// One component of a quota entity: a type and a name. A null name stands for the default entity of that type.
     struct EntityData {
         entity_type: String, 0+;
         entity_name: Option<String>, 0+;

@@ -1,4 +1,4 @@
-//! Records of metadata transactions, whose records are applied together (KIP-868), and the no-op record.
+//! The records that delimit metadata transactions (KIP-868), and the no-op record.
 
 use wire::schema;
 

@@ -211,7 +211,7 @@ fn samples() -> Vec<(i16, Record, &'static str)> {
 }
 
 #[test]
-fn records_are_encoded_as_by_kafka() {
+fn records_are_encoded_as_kafka_encodes_them() {
     for (version, record, hex) in samples() {
         let bytes = record.encode(MetadataVersion(version)).unwrap();
         assert_eq!(bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), hex, "{record:?}");
@@ -236,7 +236,7 @@ fn unknown_and_malformed_records_are_rejected() {
     for (version, record, _) in samples() {
         let bytes = record.encode(MetadataVersion(version)).unwrap();
         for end in 0..bytes.len() {
-            assert!(Record::decode(&bytes.slice(..end)).is_err(), "{record:?} cut at {end}");
+            assert!(Record::decode(&bytes.slice(..end)).is_err(), "{record:?} cut to {end} bytes should be rejected");
         }
         for at in 0..bytes.len() {
             let mut hostile = bytes.to_vec();

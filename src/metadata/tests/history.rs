@@ -120,7 +120,7 @@ fn causes_are_found_in_the_same_batch() {
 }
 
 #[test]
-fn a_broker_with_thousands_of_partitions_is_one_change() {
+fn fencing_a_broker_with_thousands_of_partitions_is_one_change() {
     let mut log = with_topic(5_000);
     let changes = (0..5_000).map(|index| change(index, 2, &[2, 3]).into());
     log.batch(changes.chain([registration(1, 1, 0)]));
@@ -132,7 +132,7 @@ fn a_broker_with_thousands_of_partitions_is_one_change() {
 }
 
 #[test]
-fn reports_of_several_leaders_are_one_change() {
+fn isr_shrinks_in_quick_succession_are_one_change() {
     let mut log = with_topic(3);
     for index in 0..3 {
         log.batch([change(index, -2, &[1, 2]).into()]);

@@ -114,10 +114,10 @@ fn a_snapshot_contains_the_whole_image() {
     let kinds: Vec<_> = records.iter().map(|record| record.layout().name).collect();
     expect![[r#"["FeatureLevelRecord", "FeatureLevelRecord", "RegisterBrokerRecord", "RegisterControllerRecord", "TopicRecord", "PartitionRecord", "PartitionRecord", "ConfigRecord", "ConfigRecord", "ConfigRecord", "ClientQuotaRecord", "ProducerIdsRecord", "AccessControlEntryRecord", "UserScramCredentialRecord", "DelegationTokenRecord", "ZkMigrationStateRecord"]"#]]
     .assert_eq(&format!("{kinds:?}"));
-    assert_eq!(records[0], feature("metadata.version", 30), "the metadata version is the first record");
+    assert_eq!(records[0], feature("metadata.version", 30), "the metadata version should be the first record");
     for record in records {
         let bytes = record.encode(original.metadata_version().unwrap()).unwrap();
-        assert_eq!(Record::decode(&bytes).unwrap(), record, "encoded records keep the tags of newer versions");
+        assert_eq!(Record::decode(&bytes).unwrap(), record, "records should round-trip, including unknown tags");
     }
 }
 
@@ -169,7 +169,7 @@ fn a_metadata_transaction_is_visible_when_it_ends() {
 }
 
 #[test]
-fn replayed_records_and_compared_images_have_the_same_delta() {
+fn replaying_records_and_comparing_images_give_the_same_delta() {
     let (mut now, mut replayed) = (Image::default(), Delta::default());
     let mut records = everything();
     records.retain(|record| !matches!(record, Record::ZkMigrationState(_)));
@@ -188,7 +188,7 @@ fn replayed_records_and_compared_images_have_the_same_delta() {
 }
 
 #[test]
-fn records_of_unknown_brokers_and_partitions_change_nothing() {
+fn records_for_stale_broker_epochs_or_unknown_partitions_change_nothing() {
     let before = image(&everything());
     let mut after = before.clone();
     let stale = BrokerRegistrationChangeRecord {

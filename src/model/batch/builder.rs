@@ -12,13 +12,13 @@ use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp}
 pub struct BatchSettings {
     /// The first record's offset.
     pub base_offset: Offset,
-    /// The leader epoch; -1 if it is patched at the append.
+    /// The leader epoch; -1 if it is filled in when the batch is appended to the log.
     pub leader_epoch: LeaderEpoch,
     /// The compression codec.
     pub compression: Compression,
     /// The compression level; `None` is the codec's default.
     pub level: Option<i32>,
-    /// `Some` sets LogAppendTime: the timestamp of all records.
+    /// If set, the batch uses LogAppendTime, and this is the timestamp of all its records.
     pub append_time: Option<Timestamp>,
     /// The producer id, or -1.
     pub producer_id: ProducerId,
@@ -140,7 +140,7 @@ impl BatchBuilder {
         }
     }
 
-    /// Writes length, attributes, timestamp and offset of a record whose remaining fields take `body` bytes.
+    /// Writes the length, attributes, timestamp and offset of a record whose remaining fields take `body` bytes.
     fn begin(&mut self, offset_delta: i32, timestamp: Timestamp, body: usize) {
         if self.count == 0 && self.settings.delete_horizon.is_none() {
             self.base_timestamp = timestamp;
@@ -172,7 +172,7 @@ impl BatchBuilder {
         self.uncompressed_len
     }
 
-    /// Returns the batch; empty if there are no records.
+    /// Returns the encoded batch, or no bytes at all if there are no records.
     ///
     /// # Errors
     /// [`BatchError::TooLarge`] beyond 2 GiB, [`BatchError::Compress`] when the codec fails (a level it does not

@@ -18,7 +18,7 @@ pub fn compress(codec: Compression, level: Option<i32>, bytes: &[u8]) -> Result<
     encoder.finish()
 }
 
-/// Compresses the bytes written to it, and appends them to a given buffer.
+/// Compresses the bytes written to it, and appends the result to a given buffer.
 pub(super) enum Encoder {
     None(Vec<u8>),
     Gzip(flate2::write::GzEncoder<Vec<u8>>),
@@ -86,7 +86,7 @@ impl Encoder {
     }
 }
 
-/// Decompresses `bytes`, at most to `limit` bytes. Sizes declared in the input are not trusted for allocation.
+/// Decompresses `bytes` to at most `limit` bytes. Sizes declared in the input are not trusted for allocation.
 ///
 /// # Errors
 /// [`BatchError::TooLarge`] beyond the limit, [`BatchError::Decompress`] for damaged bytes.

@@ -89,7 +89,8 @@ pub struct EndTransactionMarker {
 }
 
 impl EndTransactionMarker {
-    /// Returns the marker in a control batch, which is its first record; `None` for an empty batch and for other types.
+    /// Reads the marker from the first record of a control batch. Returns `None` if the batch is empty or holds another
+    /// type of control record.
     pub fn of(batch: &Batch<'_>) -> Result<Option<Self>, BatchError> {
         // Decompression limit, far above the size of any control batch (a marker is about 20 bytes).
         const LIMIT: usize = 1 << 20;
@@ -114,8 +115,8 @@ impl EndTransactionMarker {
         }))
     }
 
-    /// Returns a batch with this marker for `producer_id` and its epoch. Its base offset is 0, to be patched at the
-    /// append (`MemoryRecords.withEndTransactionMarker`).
+    /// Returns a batch with this marker for `producer_id` and its epoch. Its base offset is 0, and is patched when the
+    /// batch is appended (`MemoryRecords.withEndTransactionMarker`).
     pub fn batch(&self, producer_id: ProducerId, producer_epoch: ProducerEpoch) -> Result<bytes::Bytes, BatchError> {
         let settings = BatchSettings {
             producer_id,

@@ -56,6 +56,6 @@ mod tests {
         assert_eq!(read(&two).as_deref(), Ok("one,two"));
         assert_eq!(read(&[&two, b"\0\0rubbish".as_slice()].concat()).as_deref(), Ok("one,two"));
         assert!(read(b"rubbish").is_err());
-        assert!(read(&member("one")[..15]).is_err(), "the first member is incomplete");
+        assert!(read(&member("one")[..15]).is_err(), "an incomplete first member should be rejected");
     }
 }

@@ -6,7 +6,7 @@ use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp}
 pub const HEADER_LENGTH: usize = 61;
 /// Size in bytes of the base offset and length fields, which a batch's length field does not count.
 pub const LOG_OVERHEAD: usize = 12;
-/// Position of the partition leader epoch, four bytes. It and the base offset are not covered by the CRC.
+/// Position of the four-byte partition leader epoch. The CRC covers neither this field nor the base offset.
 pub const LEADER_EPOCH_AT: usize = 12;
 const MAGIC_AT: usize = 16;
 pub(super) const CRC_AT: usize = 17;
@@ -134,7 +134,7 @@ impl<'a> Batch<'a> {
         Offset(self.last_offset().0.saturating_add(1))
     }
 
-    /// Returns the epoch of the leader that appended it.
+    /// Returns the epoch of the leader that appended the batch.
     pub fn leader_epoch(&self) -> LeaderEpoch {
         LeaderEpoch(i32::from_be_bytes(self.array(LEADER_EPOCH_AT)))
     }
@@ -208,7 +208,8 @@ impl<'a> Batch<'a> {
         Timestamp(i64::from_be_bytes(self.array(MAX_TIMESTAMP_AT)))
     }
 
-    /// Returns the timestamp of a record with this delta to the base timestamp; with LogAppendTime, that of the batch.
+    /// Returns the timestamp of a record with this timestamp delta. With LogAppendTime, every record has the batch's
+    /// max timestamp.
     pub fn timestamp_of(&self, delta: i64) -> Timestamp {
         match self.timestamp_type() {
             TimestampType::CreateTime => Timestamp(self.base_timestamp().0.wrapping_add(delta)),

@@ -1,6 +1,6 @@
-//! Iterates over the records of a batch without holding them all, and validates them. [`for_each_partial_record`]
-//! leaves out keys and values (`DefaultRecordBatch.skipKeyValueIterator`); it runs for each appended record, so it is
-//! the hot path.
+//! Iterates over the records of a batch and validates them, without holding them all in memory.
+//! [`for_each_partial_record`] leaves out keys and values (`DefaultRecordBatch.skipKeyValueIterator`); it runs for each
+//! appended record, so it is the hot path.
 
 use super::compression::{reader, streaming_limit};
 use super::cursor::Cursor;

@@ -1,6 +1,6 @@
 //! Decompresses exactly the lz4 frames that Apache Kafka's decoder reads (`Lz4BlockInputStream`): a batch that Java
-//! consumers cannot read would block them forever. So blocks must be independent and the end mark present, and bytes
-//! after it are ignored.
+//! consumers cannot read would block them forever. So blocks must be independent and the end mark must be present.
+//! Bytes after the end mark are ignored.
 
 use std::hash::Hasher;
 use std::io::{self, Read};
@@ -174,7 +174,7 @@ mod tests {
         assert_eq!(read(&plain[..plain.len() - 4]), Err(io::ErrorKind::UnexpectedEof), "no end mark");
         let mut damaged = plain.clone();
         damaged[6] ^= 1;
-        assert_eq!(read(&damaged), Err(io::ErrorKind::InvalidData), "the header's checksum");
+        assert_eq!(read(&damaged), Err(io::ErrorKind::InvalidData), "a wrong header checksum should be rejected");
         assert_eq!(read(b"\x02\x21\x4c\x18\x05\0\0\0\x40text"), Err(io::ErrorKind::InvalidData), "a legacy frame");
     }
 }

@@ -1,4 +1,4 @@
-//! Changes the header fields of a client's batch that the broker sets.
+//! Sets the broker-assigned header fields in a client's batch.
 
 use super::header::{ATTRIBUTES_AT, CRC_AT, MAX_TIMESTAMP_AT};
 use super::{HEADER_LENGTH, LEADER_EPOCH_AT, TimestampType, crc32c};
@@ -14,8 +14,8 @@ pub fn patch_base_offset_and_epoch(batch: &mut [u8], base_offset: Offset, epoch:
 }
 
 /// Sets the timestamp type and the largest timestamp, and updates the CRC (`DefaultRecordBatch.setMaxTimestamp`).
-/// `batch` is exactly one batch; does nothing if it is shorter than a header. Clears undefined attribute bits, as Kafka
-/// does.
+/// `batch` must be exactly one batch. Does nothing if `batch` is shorter than a header. Clears undefined attribute
+/// bits, as Kafka does.
 pub fn patch_max_timestamp(batch: &mut [u8], timestamp_type: TimestampType, max: Timestamp) {
     if batch.len() < HEADER_LENGTH {
         return;

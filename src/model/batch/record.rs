@@ -19,14 +19,14 @@ pub struct Record<'a> {
     pub value: Option<&'a [u8]>,
     /// Its headers.
     pub headers: Headers<'a>,
-    /// All bytes from the key's length on, to copy the record as it is.
+    /// The encoded key, value and headers, kept so that they can be copied unchanged.
     pub(super) body: &'a [u8],
 }
 
 /// A header of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// Its name: UTF-8 by the protocol, but no broker checks that.
+    /// Its name. The protocol requires UTF-8, but no broker checks that.
     pub key: &'a [u8],
     /// Its value, or null.
     pub value: Option<&'a [u8]>,
@@ -63,7 +63,7 @@ fn header<'a>(cursor: &mut Cursor<'a>) -> Result<Header<'a>, BatchError> {
 }
 
 impl<'a> Record<'a> {
-    /// Reads the record at the start of `cursor`, and moves the cursor after it.
+    /// Reads the record at the start of `cursor`, and moves the cursor past it.
     pub(super) fn read(cursor: &mut Cursor<'a>) -> Result<Self, BatchError> {
         let length = usize::try_from(cursor.varint()?).map_err(|_| BatchError::Records("a length is negative"))?;
         Self::read_inside(cursor.take(length)?)
@@ -92,7 +92,7 @@ impl<'a> Record<'a> {
     }
 }
 
-/// Validates the declared header count against the `left` remaining bytes, and returns it.
+/// Validates the declared header count against the number of remaining bytes (`left`), and returns the count.
 pub(super) fn header_count(announced: i32, left: usize) -> Result<usize, BatchError> {
     match usize::try_from(announced) {
         Ok(count) if count <= left => Ok(count),

@@ -12,7 +12,7 @@ use super::*;
 use crate::transport::scrambled::{HELLO, scramble};
 use crate::{Chunk, Frame, RequestOutcome, Response};
 
-/// Responds to an empty request with these chunks, and to any other with its own bytes.
+/// Responds to an empty request with these chunks, and echoes any other request.
 struct Files(Vec<Chunk>);
 
 impl Service for Files {
@@ -80,7 +80,7 @@ async fn is_closed(client: &mut TcpStream) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_in_the_handshake_is_not_connected_and_delays_no_other() {
+async fn a_client_in_the_handshake_does_not_count_as_connected_or_delay_others() {
     let start = monotonic();
     let server = serve(Limits { max_connections: 1, ..Limits::default() }, vec![]);
     let mut silent = server.client(&[]).await;
@@ -90,7 +90,7 @@ async fn a_client_in_the_handshake_is_not_connected_and_delays_no_other() {
     send(&mut honest, b"hello").await;
     assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
     assert_eq!(server.registry.stats().connections, 1);
-    assert_eq!(start.elapsed_ms(), 0, "nothing waited for the silent client");
+    assert_eq!(start.elapsed_ms(), 0, "the silent client should not delay the others");
     assert!(is_closed(&mut silent).await);
     assert!((10_000..11_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
     send(&mut honest, b"again").await;
@@ -127,7 +127,7 @@ async fn silent_clients_do_not_delay_clients_from_other_addresses() {
     send(&mut honest, b"hello").await;
     let response = host::task::timeout(Duration::from_secs(4), receive(&mut honest, 9)).await;
     assert_eq!(response.unwrap(), b"\0\0\0\x05hello");
-    assert!(is_closed(silent.last_mut().unwrap()).await, "too many connections of its address wait");
+    assert!(is_closed(silent.last_mut().unwrap()).await, "a connection beyond the queue limit should be closed");
 }
 
 #[tokio::test]
@@ -168,7 +168,7 @@ async fn file_chunks_arrive_unchanged_where_files_cannot_be_sent_directly() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn connections_above_the_rate_of_their_address_are_held_and_closed() {
+async fn connections_above_the_per_ip_rate_are_closed_after_a_delay() {
     let mut rates = quotas::Limits::default();
     rates.set(quotas::EntityPart::Absent, quotas::EntityPart::Default, 1.0);
     let (connection_creation_rate_per_ip, connection_rate_window) = (Arc::new(rates), quotas::Window::new(2, 1));
@@ -187,7 +187,7 @@ async fn connections_above_the_rate_of_their_address_are_held_and_closed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_listener_pauses_above_its_rate() {
+async fn a_listener_pauses_when_its_connection_creation_rate_is_exceeded() {
     let max_connection_creation_rate_per_listener = [("SCRAMBLED".to_owned(), 2)].into();
     let connection_rate_window = quotas::Window::new(2, 1);
     let limits = Limits { max_connection_creation_rate_per_listener, connection_rate_window, ..Limits::default() };

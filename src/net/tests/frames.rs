@@ -1,4 +1,4 @@
-//! Frames in, responses out, in order.
+//! Tests that request frames are read whole, and that responses are sent in request order.
 
 mod common;
 
@@ -27,7 +27,7 @@ async fn frames_may_arrive_byte_by_byte_or_many_at_once() {
         assert!(got.len() == 1 + i as usize * 3 && got[1..].iter().all(|b| *b == i as u8));
     }
     client.raw(&[0, 0, 0, 0]).await;
-    assert_eq!(client.response().await.unwrap(), "", "an empty frame is passed to the service");
+    assert_eq!(client.response().await.unwrap(), "", "an empty frame should be passed to the service");
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn a_connection_may_have_a_lower_size_limit() {
 fn a_client_that_never_stops_sending_gets_its_response() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let limits = Limits { requests_in_flight: usize::MAX, request_bytes_in_flight: u64::MAX, ..Limits::default() };
-    // Large enough for full reads: the runtime takes a short read as the end of what has arrived.
+    // Use a large socket buffer to avoid short reads: after one, the runtime assumes that the socket is drained.
     let options = host::net::SocketOptions { receive_buffer_bytes: 1 << 20, ..Default::default() };
     let setup = runtime.block_on(async { serve_with(limits, &[("PLAINTEXT", false)], options) });
     let mut client = std::net::TcpStream::connect(setup.addresses[0]).unwrap();
@@ -179,6 +179,6 @@ async fn file_chunks_and_bytes_arrive_in_order() {
         *setup.service.file.lock() = vec![too_long];
         let mut client = setup.client().await;
         client.send(FILE, b"").await;
-        assert_eq!(client.response().await, None, "a truncated file ends the connection");
+        assert_eq!(client.response().await, None, "a truncated file should close the connection");
     }
 }

@@ -30,7 +30,7 @@ async fn an_announced_length_reserves_no_memory() {
         client.raw(&[&(100i32 << 20).to_be_bytes()[..], b"a few bytes"].concat()).await;
         hostile.push(client);
     }
-    // The bytes of the last connection have been read once its buffer is counted.
+    // Wait until the server has read from all 100 connections: each then holds a buffer of 128 KiB.
     setup.until(|stats| stats.request_bytes >= 100 * (128 << 10)).await;
     assert_eq!(setup.server.stats().request_bytes, 100 * (128 << 10));
     assert!(setup.client().await.echo(&vec![7; 3 << 20]).await);
@@ -43,7 +43,7 @@ async fn slow_incomplete_frames_do_not_starve_other_clients() {
     let mut hostile = Vec::new();
     for i in 0..200u32 {
         let mut client = setup.client().await;
-        // A quarter of them small, the others large.
+        // A quarter of the frames are small, and the rest are large.
         let (len, part) = if i % 4 == 0 { (60_000, 50_000) } else { (1 << 20, 100_000) };
         client.raw(&[&u32::to_be_bytes(len)[..], &vec![7; part]].concat()).await;
         hostile.push(client);
@@ -52,11 +52,11 @@ async fn slow_incomplete_frames_do_not_starve_other_clients() {
     assert!(setup.server.stats().request_bytes < 18 << 20, "{:?}", setup.server.stats());
     let mut honest = setup.client().await;
     assert!(honest.echo(b"small").await && honest.echo(&[7; 50_000]).await);
-    assert_eq!(setup.server.stats().connections, 201, "small frames need not wait until a connection is closed");
+    assert_eq!(setup.server.stats().connections, 201, "small frames should be read without closing any connection");
     for _ in 0..2 {
         assert!(honest.echo(&vec![7; 8 << 20]).await);
     }
-    assert!(setup.server.stats().connections < 100, "stalled connections that hold memory are closed");
+    assert!(setup.server.stats().connections < 100, "stalled connections that hold memory should be closed");
 }
 
 #[tokio::test]
@@ -67,7 +67,7 @@ async fn requests_in_flight_are_bounded() {
         client.send(LATER, &[i]).await;
     }
     setup.service.handled(5).await;
-    // A request on another connection gives this one enough time to be read.
+    // A round trip on another connection gives the server time to handle a sixth request, if it ignored the limit.
     assert!(setup.client().await.echo(b"others").await);
     assert_eq!(*setup.service.handled.borrow(), 5 + 1);
     for i in 0..8 {
@@ -82,11 +82,11 @@ async fn small_requests_are_read_while_the_memory_for_large_ones_is_used_up() {
     let mut client = setup.client().await;
     client.send(HOLD, &vec![7; 3 << 20]).await;
     assert_eq!(client.response().await.unwrap(), "");
-    assert_eq!(setup.server.stats().request_bytes, 4 << 20, "it exceeds the limit");
+    assert_eq!(setup.server.stats().request_bytes, 4 << 20, "the held frame should use up the request memory");
     let mut other = setup.client().await;
     other.raw(&request(ECHO, &vec![7; 100_000])).await;
     assert!(setup.client().await.echo(&[7; 60_000]).await);
-    assert_eq!(*setup.service.handled.borrow(), 2, "the other large request waits");
+    assert_eq!(*setup.service.handled.borrow(), 2, "the other large request should wait");
     setup.service.held.lock().clear();
     assert_eq!(other.response().await.unwrap().len(), 100_001);
     setup.until(|stats| stats.request_bytes == 0).await;
@@ -153,7 +153,7 @@ async fn max_connections_per_ip_is_enforced_and_may_change() {
     let overrides = [(IpAddr::from(Ipv4Addr::LOCALHOST), 5)].into();
     setup.limits.store(Limits { max_connections_per_ip_overrides: overrides, ..limits }.into());
     let (mut three, mut four) = (setup.client().await, setup.client().await);
-    assert!(three.echo(b"3").await && four.echo(b"4").await, "limits change at runtime");
+    assert!(three.echo(b"3").await && four.echo(b"4").await, "the new limit should apply without a restart");
     assert!(two.echo(b"2").await);
 }
 
@@ -169,13 +169,13 @@ async fn max_connections_is_enforced_in_favour_of_brokers() {
     third.send(ECHO, b"3").await;
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert!(busy.echo(b"2").await && quiet.echo(b"1").await);
-    assert_eq!(*setup.service.connected.borrow(), 2, "the third is not accepted yet");
+    assert_eq!(*setup.service.connected.borrow(), 2, "the third connection should not be accepted yet");
 
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert!(busy.echo(b"2").await);
     let mut broker = setup.client_of(1).await;
     assert!(broker.echo(b"broker").await);
-    assert_eq!(quiet.drain().await, 0, "it was closed in favour of the broker");
+    assert_eq!(quiet.drain().await, 0, "the least recently used connection should make way for the broker");
     assert!(busy.echo(b"2").await);
     drop(busy);
     assert_eq!(third.response().await.unwrap(), "e3");
@@ -195,7 +195,7 @@ async fn a_stop_waits_for_pending_responses_within_the_grace_period() {
         let grace = Duration::from_secs(3_600);
         let start = Instant::now();
         let stopping = host::task::spawn(setup.server.stop(grace));
-        assert_eq!(idle.drain().await, 0, "idle connections are closed at once");
+        assert_eq!(idle.drain().await, 0, "idle connections should be closed at once");
         if answered {
             service.release(1).await;
             assert_eq!(client.response().await.unwrap(), [LATER, 1][..]);
@@ -203,7 +203,7 @@ async fn a_stop_waits_for_pending_responses_within_the_grace_period() {
         assert_eq!(stopping.await.unwrap(), u32::from(!answered));
         assert_eq!(start.elapsed() >= grace, !answered);
         assert_eq!(client.drain().await, 0);
-        assert!(tokio::net::TcpStream::connect(setup.addresses[0]).await.is_err(), "the listener is closed");
+        assert!(tokio::net::TcpStream::connect(setup.addresses[0]).await.is_err(), "the listener should be closed");
     }
 }
 
@@ -213,7 +213,7 @@ async fn clients_must_authenticate_in_time() {
     let mut honest = setup.client().await;
     for half_a_frame in [&[][..], &[0, 0]] {
         let mut client = setup.client().await;
-        // The service limits the next request, as before a login.
+        // A size limit on the next request marks the connection as not yet authenticated.
         client.send(SHORT, &[9]).await;
         client.raw(half_a_frame).await;
         assert_eq!(client.response().await, None);

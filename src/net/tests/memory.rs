@@ -1,4 +1,4 @@
-//! Memory of an idle connection. The only test of its binary, so that nothing else changes the measurement.
+//! Measures the memory of an idle connection. The test has its own binary, so that no other test affects the result.
 
 mod common;
 
@@ -21,7 +21,7 @@ async fn idle_connections_are_small() {
     }
     let each = (resident_bytes() - before) / CONNECTIONS;
     // The client's end of each connection is in this process too.
-    assert!(each < 10 << 10, "{each} bytes a connection");
+    assert!(each < 10 << 10, "an idle connection should use less than 10 KiB, but uses {each} bytes");
     assert_eq!(setup.server.stats().request_bytes, 0);
 }
 

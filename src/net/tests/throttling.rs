@@ -8,7 +8,7 @@ use common::*;
 use net::Limits;
 use tokio::time::Instant;
 
-/// 20 seconds: longer than any test.
+/// A throttle time that outlasts any test: 20 seconds, in tenths of a second.
 const LONG: u8 = 200;
 
 #[tokio::test]
@@ -16,7 +16,7 @@ async fn a_throttled_response_mutes_only_its_connection() {
     let setup = serve(Limits::default());
     let (mut muted, mut other) = (setup.client().await, setup.client().await);
     muted.send(THROTTLE, &[LONG]).await;
-    assert!(muted.response().await.is_some(), "the response itself is not delayed");
+    assert!(muted.response().await.is_some(), "the response itself should not be delayed");
     muted.send(ECHO, b"unread").await;
     for _ in 0..100 {
         assert!(other.echo(b"at once").await);
@@ -48,7 +48,7 @@ async fn earlier_requests_are_answered_while_muted() {
 }
 
 #[tokio::test]
-async fn a_muted_connection_ends_with_its_client_or_the_server() {
+async fn a_muted_connection_ends_when_the_client_disconnects_or_the_server_stops() {
     let setup = serve(Limits::default());
     let start = Instant::now();
     let mut clients = Vec::new();
@@ -63,7 +63,7 @@ async fn a_muted_connection_ends_with_its_client_or_the_server() {
     }
     clients.truncate(1);
     setup.until(|stats| stats.connections == 1).await;
-    assert_eq!(*setup.service.handled.borrow(), 5, "what a client sent before it disconnected is handled");
+    assert_eq!(*setup.service.handled.borrow(), 5, "requests sent before a disconnect should be handled");
     clients[0].send(ECHO, b"unread").await;
     assert_eq!(setup.server.stop(Duration::from_secs(10)).await, 0);
     assert!(start.elapsed() < Duration::from_secs(10));

@@ -1,5 +1,5 @@
 //! A transport for tests that mimics encryption: every byte on the wire is changed, received bytes are
-//! buffered, files cannot be sent directly, and a connection begins with a handshake that depends on the client.
+//! buffered, files cannot be sent directly, and a connection begins with a handshake that waits for the client.
 
 use std::io::{self, ErrorKind, IoSlice};
 
@@ -10,7 +10,7 @@ use host::net::Shutdown;
 use super::ReadHalf as AnyReadHalf;
 use super::WriteHalf as AnyWriteHalf;
 
-/// The first byte of a client that completes the handshake.
+/// The byte that a client must send first to complete the handshake.
 pub(crate) const HELLO: u8 = b'!';
 /// Every byte on the wire is XORed with this.
 const KEY: u8 = 0x55;

@@ -24,7 +24,7 @@ pub(crate) enum InvalidBatches {
 }
 
 /// Returns the whole batches at the start of `bytes`. They must continue a log that ends at `log_end`, with epochs up
-/// to `epoch`. The sender may cut the last batch short.
+/// to `epoch`. A partial batch after them is ignored, since a fetch response may end with one.
 pub(crate) fn check_batches(
     bytes: &Bytes,
     log_end: OffsetAndEpoch,
@@ -84,7 +84,7 @@ impl MetadataStateMachine {
         Ok(self.mark.position != before)
     }
 
-    /// Returns the offset to truncate to, if the leader's `epoch` ends at `end`.
+    /// Returns the offset to truncate to, given that `epoch` ends at `end` in the leader's log.
     pub(crate) fn truncation_point(&self, epoch: LeaderEpoch, end: Offset) -> Result<Offset, StateMachineError> {
         let log_end = self.log.end();
         let (found, own_end) = self.log.reader().end_offset_for_epoch(epoch);
@@ -104,7 +104,7 @@ impl MetadataStateMachine {
 
     /// Truncates the log to `to`, which must not be below the applied records.
     pub(crate) fn truncate_to(&mut self, to: Offset, now: Timestamp) -> Result<(), StateMachineError> {
-        debug_assert!(to >= self.mark.position.end, "committed records are never truncated");
+        debug_assert!(to >= self.mark.position.end, "committed records should never be truncated");
         Ok(self.log.truncate(to, now)?)
     }
 }

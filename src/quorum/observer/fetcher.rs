@@ -26,7 +26,7 @@ pub(super) struct Fetcher {
     status: Arc<watch::Sender<Status>>,
     fetch_max_bytes: usize,
     snapshot_max_bytes: usize,
-    /// The snapshot that is being fetched; after an interruption it continues where it stopped.
+    /// The snapshot that is being fetched. An interrupted download resumes where it stopped.
     incoming: Option<Incoming>,
     /// The latest backoff in milliseconds, while fetches fail.
     failing: Option<u64>,
@@ -82,7 +82,7 @@ impl Fetcher {
         loop {
             let source = self.source.clone();
             let mut request = std::pin::pin!(send(&*source, self.next(), self.wait.take(), self.limits()));
-            // Only the wait for a response is cancelled, never a write.
+            // A stop interrupts only the wait for a response, never a write to disk.
             let response = loop {
                 tokio::select! {
                     biased;
@@ -180,7 +180,7 @@ impl Fetcher {
         blocking(move || replica.install(incoming.download)).await
     }
 
-    /// Logs the first of consecutive failures, and doubles the backoff.
+    /// Starts or doubles the backoff. Only the first failure in a series is logged.
     fn back_off(&mut self, reason: &str) {
         if let Some(incoming) = &mut self.incoming {
             incoming.wanted = false;

@@ -61,7 +61,8 @@ impl LogReplica {
         self.state_machine.lock().log_end()
     }
 
-    /// Applies the response to a fetch from `requested` on. Returns the id of the snapshot to fetch next, if any.
+    /// Applies a fetch response; `requested` is the position that was fetched. Returns the id of the snapshot to fetch
+    /// next, if any.
     pub(super) fn apply(
         &self,
         response: MetadataFetchResponse,
@@ -120,7 +121,7 @@ impl LogReplica {
         if id.end.0 < 0 || id.epoch.0 < 0 {
             return Err(ApplyError::BadResponse(format!("invalid snapshot id {id:?}")));
         }
-        // Epochs never decrease, so a snapshot that ends later has no lower epoch.
+        // Epochs never decrease, so a snapshot that ends after the applied records cannot have a lower epoch.
         if id.end <= applied.end || id.epoch < applied.epoch {
             return Err(ApplyError::Fatal(diverged(&state_machine, id.end)));
         }

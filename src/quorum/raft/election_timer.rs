@@ -1,7 +1,7 @@
 //! The election timer, with pre-votes. openraft counts the votes, and persists this voter's vote.
 //!
-//! A voter asks for pre-votes before it starts a term (KIP-996), so that a voter that was isolated for a while does not
-//! depose the leader when it returns.
+//! A voter asks for pre-votes before it starts a term (KIP-996), so that a voter that rejoins after a network partition
+//! does not depose the leader.
 //!
 //! States: *following* (wait for the leader's messages) → (timeout) *backoff* (other voters go first) → *pre-vote* → (a
 //! majority grants it) *candidate* → leader, or *backoff* again. EndQuorumEpoch from the leader skips the backoff and
@@ -21,9 +21,9 @@ use super::{Journal, LogId, Message, Peers, Raft, node_id, raft_id, serve};
 pub(crate) struct ElectionTimer {
     peers: Arc<Peers>,
     journal: Arc<Journal>,
-    /// Time to start an election that the resigning leader asked for.
+    /// When to start an election, if a resigning leader has asked this voter to succeed it.
     stand_at: Mutex<Option<Instant>>,
-    /// The deadline until which this voter defers to the candidate that it last granted a pre-vote, and that candidate.
+    /// After granting a pre-vote, this voter defers to the candidate for a while. Holds the deadline and the candidate.
     yields_to: Mutex<Option<(Instant, NodeId)>>,
     wake: Notify,
 }
@@ -100,7 +100,7 @@ impl ElectionTimer {
         }
     }
 
-    /// Returns the time without a leader's message after which an election starts.
+    /// Returns how long the leader may be silent before an election starts.
     fn leader_timeout_ms(&self, leader: Option<NodeId>) -> u64 {
         match leader {
             Some(leader) if self.peers.is_gone(leader) => self.peers.election.lease_ms() + 10,
@@ -140,8 +140,8 @@ impl ElectionTimer {
         grants
     }
 
-    /// Returns true if another candidate asked for a pre-vote at the same time and has the lower id, so that votes are
-    /// not split.
+    /// Returns true if another candidate asked for a pre-vote at the same time and has a lower id. This voter then does
+    /// not stand, to avoid a split vote.
     fn must_yield(&self) -> bool {
         let now = clock::monotonic();
         self.yields_to.lock().is_some_and(|(until, other)| until > now && other < self.peers.me)

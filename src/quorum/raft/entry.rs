@@ -15,7 +15,7 @@ use crate::codec::{Malformed, Reader, Writer};
 /// clock and writes the same bytes on every controller.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Proposal {
-    /// The log end offset that the batches must start at to be applied.
+    /// The base offset of the first batch. The batches are applied only if the log ends at this offset.
     pub(crate) base: Offset,
     /// The log end offset after them.
     pub(crate) end: Offset,
@@ -140,7 +140,7 @@ fn encode_membership(members: &Membership<u64, openraft::EmptyNode>, out: &mut W
 fn decode_membership(from: &mut Reader<'_>) -> Result<Membership<u64, openraft::EmptyNode>, Malformed> {
     let configs: Vec<BTreeSet<u64>> = from.array(|from| Ok(from.array(Reader::u64)?.into_iter().collect()))?;
     let learners: BTreeSet<u64> = from.array(Reader::u64)?.into_iter().collect();
-    // openraft needs the full node set, voters and learners. It is empty if no voters are known.
+    // openraft needs the full node set, voters and learners. The set is empty if no voters are known.
     let nodes: BTreeSet<u64> = configs.iter().flatten().copied().chain(learners).collect();
     Ok(Membership::new(configs, nodes))
 }
@@ -187,9 +187,9 @@ mod tests {
         let half = good.len() / 2;
         assert!(Proposal::new(Bytes::new()).is_err());
         assert!(Proposal::new(good.slice(..good.len() - 1)).is_err());
-        assert!(Proposal::new([&good[half..], &good[..half]].concat().into()).is_err(), "out of order");
+        assert!(Proposal::new([&good[half..], &good[..half]].concat().into()).is_err(), "the order should be checked");
         let mut flipped = good.to_vec();
         flipped[half - 1] ^= 1;
-        assert!(Proposal::new(flipped.into()).is_err(), "the checksum");
+        assert!(Proposal::new(flipped.into()).is_err(), "a bad checksum should be rejected");
     }
 }

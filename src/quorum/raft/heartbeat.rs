@@ -70,7 +70,7 @@ async fn send(
 ) {
     let (sent_at, last) = (clock::monotonic(), journal.last());
     match peers.request(target, &Message::Append(beat), peers.timeout_ms(target)).await {
-        // Trigger one of openraft's own heartbeats: it steps down only when it sees the higher vote itself.
+        // Trigger one of openraft's own heartbeats: openraft steps down only when it sees the higher vote itself.
         Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(_))) => {
             let _ = raft.trigger().heartbeat().await;
         }

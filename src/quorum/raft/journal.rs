@@ -45,8 +45,8 @@ struct Memory {
 }
 
 impl Journal {
-    /// Opens the journal of a directory, and truncates a torn chunk at its end. Ignores entries up to `base`.
-    /// `InvalidData` if the journal is damaged before its end.
+    /// Opens the journal of a directory, and truncates a torn write at its end. Ignores entries up to `base`.
+    /// Fails with `InvalidData` if the journal is damaged anywhere else.
     pub(crate) fn open(dir: &Path, base: (Option<LogId>, OffsetAndEpoch)) -> io::Result<Self> {
         Self::open_rolling(dir, base, ROLL)
     }
@@ -174,8 +174,8 @@ impl Journal {
         }
     }
 
-    /// Returns the highest index that may be purged to shrink the journal to at most `count` entries and `bytes` bytes;
-    /// `None` if it is already within both limits.
+    /// Returns the index up to which entries must be purged to shrink the journal to at most `count` entries and
+    /// `bytes` bytes; `None` if it is already within both limits.
     pub(crate) fn purgeable(&self, count: usize, bytes: usize) -> Option<u64> {
         let memory = self.memory.read();
         if memory.entries.len() <= count && memory.bytes <= bytes {

@@ -1,16 +1,16 @@
 //! Measurements of the link to another voter, which determine timeouts and message sizes.
 //!
-//! With them, controllers in one room notice a lost message within milliseconds, and controllers on three continents
+//! Because timeouts adapt, controllers in one room notice a lost message quickly, while controllers on three continents
 //! wait long enough for a response.
 
 /// Minimum timeout: a busy machine or a lost packet may delay a response this long.
 const MIN_TIMEOUT_MS: u64 = 300;
 /// Minimum rate of a usable link in bytes per millisecond: 256 kbit/s.
 const MIN_RATE: u64 = 32;
-/// Bytes per message: initial, minimum and maximum. On a link of 4 Mbit/s the initial size takes an eighth of a second,
-/// which may delay heartbeats.
+/// Bytes per message: initial, minimum and maximum. On a link of 4 Mbit/s a message of the initial size takes an eighth
+/// of a second to send, and may delay heartbeats by that much.
 const MESSAGE_BYTES: (usize, usize, usize) = (64 << 10, 8 << 10, 1 << 20);
-/// Target range for a message's round-trip time: messages grow if they are faster, and shrink if they are slower.
+/// Target range for a message's round-trip time: the message size grows below this range, and shrinks above it.
 const TARGET_MS: (u64, u64) = (200, 600);
 
 /// Measurements of a link.
@@ -49,7 +49,7 @@ impl LinkStats {
         self.round_trip_ms = Some(took_ms.max(before - before.div_ceil(8)));
     }
 
-    /// Records the timeout of a small message: the next timeout is twice as long.
+    /// Records that a small message timed out, which doubles the next timeout.
     pub(crate) fn on_timeout(&mut self, waited_ms: u64) {
         self.round_trip_ms = Some(waited_ms / 2);
     }
@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn the_timeout_follows_the_round_trip() {
         let mut link = LinkStats::default();
-        assert_eq!(link.timeout_ms(2_000), 2_000, "no round trip yet");
+        assert_eq!(link.timeout_ms(2_000), 2_000, "the maximum should apply before the first round trip");
         link.on_response(0);
         assert_eq!(link.timeout_ms(2_000), 300);
         link.on_response(150);

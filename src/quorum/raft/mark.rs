@@ -2,8 +2,8 @@
 //! Raft's snapshots).
 //!
 //! Entry indexes and record offsets differ. One mark is stored; the offsets of later entries follow from the journal.
-//! While a snapshot is being installed there are two marks. While a leader's log is to replace the local one, the mark
-//! is that of the leader's log, see [`crate::foreign_log`].
+//! While a snapshot is being installed there are two marks. While the local log is waiting to be replaced by a leader's
+//! log, the mark describes the leader's log; see [`crate::foreign_log`].
 
 use std::io;
 use std::path::Path;
@@ -46,7 +46,8 @@ pub(crate) struct Marks {
 /// The local log, after this voter has accepted a leader's log in its place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplacedLog {
-    /// The end of the local log at that time. If it has changed, Apache Kafka has written to the log since.
+    /// The end of the local log when the leader's log was accepted. If the end has moved, Apache Kafka has written to
+    /// the log since.
     pub(crate) position: OffsetAndEpoch,
     pub(crate) stage: ReplacementStage,
 }

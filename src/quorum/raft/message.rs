@@ -11,7 +11,7 @@ use crate::transport::Channel;
 /// The version of the message format. Messages of any other version are rejected.
 const VERSION: u8 = 1;
 
-/// Rejection of another voter's message. The connection that it came on must be closed.
+/// The reason for rejecting another voter's message. The connection that carried the message must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MessageError {
     /// The message cannot be decoded.
@@ -61,7 +61,7 @@ pub(crate) enum Message {
         term: u64,
         last: Option<LogId>,
     },
-    /// True if the vote would be granted.
+    /// Says whether the vote would be granted.
     PreVoteResponse {
         granted: bool,
     },
@@ -77,7 +77,7 @@ pub(crate) enum Message {
         bytes: Bytes,
         done: bool,
     },
-    /// The receiver's latest vote, and the snapshot bytes that it has received (`u64::MAX` once installed).
+    /// The receiver's latest vote, and the number of snapshot bytes received (`u64::MAX` once installed).
     SnapshotResponse {
         vote: Vote,
         received: u64,
@@ -316,7 +316,7 @@ pub(super) fn encode_vote(vote: &Vote, out: &mut Writer) {
 
 fn decode_vote(from: &mut Reader<'_>) -> Result<Vote, Malformed> {
     let term = from.u64()?;
-    // A term is a leader epoch of Kafka, which has 31 bits.
+    // Terms are used as Kafka leader epochs, so they must fit in 31 bits.
     if i32::try_from(term).is_err() {
         return Err(Malformed);
     }

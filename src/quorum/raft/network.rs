@@ -1,4 +1,4 @@
-//! openraft's network: sends its messages to the other voters, and records their progress.
+//! openraft's network: sends Raft messages to the other voters, and records each voter's progress.
 
 use std::io;
 use std::sync::Arc;
@@ -79,7 +79,7 @@ impl PeerClient {
     }
 
     /// Sends a snapshot chunk by chunk, continuing at the position that each response reports. Returns the receiver's
-    /// vote, which is higher than `vote` if it knows a newer leader.
+    /// vote, which is higher than `vote` if the receiver knows of a newer leader.
     async fn send(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Vote, SendError> {
         let (state_machine, job) = (self.network.state_machine.clone(), snapshot.clone());
         let file = host::task::blocking(move || snapshot_file(&state_machine, &job)).await.map_err(io::Error::other);
@@ -126,7 +126,7 @@ enum SendError {
     Remote(io::Error),
 }
 
-/// Opens the file of a snapshot, and writes it first if needed. A log without records has no file.
+/// Opens the file of a snapshot, and writes it first if needed. Returns `None` for the snapshot of an empty log.
 fn snapshot_file(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,

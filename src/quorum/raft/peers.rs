@@ -64,8 +64,8 @@ pub(crate) struct FollowerState {
     pub(crate) matched: Option<LogId>,
 }
 
-/// Guard of a leader's message that is being processed. The leader does not time out meanwhile: this voter's slow disk
-/// is not the leader's fault.
+/// Held while a message from the leader is being processed. The leader does not time out meanwhile: this voter's slow
+/// disk is not the leader's fault.
 pub(crate) struct LeaderMessageGuard<'a>(&'a Peers);
 
 impl Drop for LeaderMessageGuard<'_> {
@@ -234,7 +234,7 @@ impl Peers {
             || self.others().filter(fresh).count() + 1 >= self.majority()
     }
 
-    /// Returns the time without responses from a majority after which a leader reports that it lost contact.
+    /// Returns how long a leader may go without responses from a majority before it reports that it has lost contact.
     pub(crate) fn majority_ms(&self) -> u64 {
         self.election.majority_ms(self.for_majority(|link| link.round_trip_ms()))
     }
@@ -256,7 +256,7 @@ impl Peers {
     }
 
     /// Records a follower's response to a request that was sent at `at`. `matched` is the last entry that the response
-    /// acknowledges, and `last` was the leader's last entry at that time.
+    /// acknowledges, and `last` was the leader's last entry when the request was sent.
     pub(crate) fn note_response(&self, node: NodeId, at: Instant, matched: Option<LogId>, last: Option<LogId>) {
         let fetched = clock::now();
         let mut state = self.state.lock();

@@ -1,4 +1,4 @@
-//! openraft's async runtime: tasks, timers and random numbers of `host`, without openraft's message timeouts.
+//! openraft's async runtime: uses `host` for tasks, timers and random numbers, and disables message timeouts.
 //!
 //! openraft gives up on messages that get no response within the heartbeat interval, even large ones. [`super::Peers`]
 //! sets the timeout of each message by its size and link instead.
@@ -13,7 +13,7 @@ use super::instant::Instant;
 
 /// Timeouts shorter than this are assumed to be openraft's message timeouts, and are disabled.
 const MIN_OTHER_TIMEOUT: Duration = Duration::from_secs(1);
-/// Longer than the timeout of any message.
+/// Replaces a disabled timeout. It is longer than any timeout that [`super::Peers`] sets.
 const NEVER: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// openraft's runtime.
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn openraft_has_the_clock_and_the_random_numbers_of_its_node() {
+    async fn openraft_uses_the_clock_and_the_random_numbers_of_its_node() {
         let start = Timestamp(1_900_000_000_000);
         let read = || (clock::now(), Runtime::thread_rng().next_u64());
         let task =

@@ -32,11 +32,11 @@ pub(crate) struct Server {
     dynamic_voters: Vec<Voter>,
     incoming: AsyncMutex<Option<Incoming>>,
     reassembly: Reassembly,
-    /// Requests to restart this voter.
+    /// The channel on which to request a restart of this voter.
     restarts: mpsc::Sender<RestartRequest>,
 }
 
-/// Request to restart this voter with a leader's log, which is on disk.
+/// Request to restart this voter with a leader's log that has already been downloaded.
 pub(crate) struct RestartRequest {
     /// The leader's vote.
     pub(crate) vote: Vote,
@@ -139,7 +139,7 @@ impl Server {
             return Err(MessageError::OtherNode);
         }
         let sender: NodeId = envelope.from;
-        // A different directory id means that the disk was wiped or replaced, and its votes are lost (KIP-853).
+        // A different directory id means that the disk was wiped or replaced, and the votes on it are lost (KIP-853).
         let same = |voter: &Voter| voter.directory_id == envelope.directory || voter.directory_id == DirectoryId::ZERO;
         let is_voter = match self.dynamic_voters.iter().find(|voter| voter.id == sender) {
             Some(voter) => same(voter),
@@ -236,7 +236,7 @@ impl Server {
             return self.adopt_log(vote, mark, Some(download)).await;
         }
         let state_machine = self.state_machine.clone();
-        // Write the mark first, then rename the file that replaces the log.
+        // Write the mark first, then give the downloaded snapshot its final name.
         let whole =
             host::task::blocking(move || download.finish(&state_machine, metadata_state_machine::note_incoming)).await;
         let whole = whole.map_err(io::Error::other).and_then(|result| result);

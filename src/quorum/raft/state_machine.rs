@@ -32,8 +32,8 @@ impl StateMachineAdapter {
         Self { state_machine, publisher, retired }
     }
 
-    /// Fails if the voter has restarted, so that the old openraft instance applies nothing more. The caller holds the
-    /// lock of the state machine.
+    /// Fails if the voter has restarted, so that the old openraft instance applies nothing more. The caller must hold
+    /// the state machine's lock.
     fn check(&self) -> Result<(), StateMachineError> {
         if self.retired.load(Ordering::Acquire) {
             Err(io::Error::other("this voter has restarted").into())

@@ -90,7 +90,7 @@ impl Store {
         let known = self.journal.position_of(upto).or(incoming.as_ref().map(|mark| mark.position));
         let position = known.unwrap_or(state_machine.mark().position);
         let members = incoming.map_or_else(|| state_machine.mark().members.clone(), |mark| mark.members);
-        // Purged entries must be on disk in the metadata log, not only in the page cache.
+        // Flush the metadata log first: after the purge it holds the only local copy of these entries' records.
         state_machine.flush().map_err(io::Error::other)?;
         let base = Mark { id: Some(upto), position, members };
         Marks { base, incoming: still_incoming, replaces: marks.replaces }.write(&self.dir)?;

@@ -1,4 +1,4 @@
-//! openraft's own test suite of the storage, and the journal cut at every byte.
+//! Runs openraft's storage test suite, and tests the journal's recovery from truncated and damaged files.
 
 use std::sync::Arc;
 
@@ -118,7 +118,7 @@ fn an_entry_with_another_base_offset_or_epoch_is_skipped() {
 fn a_journal_cut_at_any_byte_keeps_every_whole_chunk() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open(dir.path()).unwrap();
-    // File length, and the entries that are readable then.
+    // The file length after each step, and the entries that a file of that length holds.
     let mut steps = vec![(0, vec![])];
     let mut note = |journal: &Journal| steps.push((files(dir.path())[0].1.len(), indexes(journal)));
     journal.append(vec![blank(1, 0), records(1, 1, 0, 3)]).unwrap();
@@ -138,7 +138,7 @@ fn a_journal_cut_at_any_byte_keeps_every_whole_chunk() {
         let expected = &steps.iter().rfind(|(len, _)| *len <= cut).unwrap().1;
         let journal = open(dir.path()).unwrap();
         assert_eq!(&indexes(&journal), expected, "cut at {cut}");
-        // The journal continues from there, and the next start reads both parts.
+        // An entry appended after the recovery is still there when the journal is reopened.
         let next = journal.last().map_or(0, |id| id.index + 1);
         journal.append(vec![blank(9, next)]).unwrap();
         assert_eq!(open(dir.path()).unwrap().last(), Some(log_id(9, next)), "cut at {cut}");
@@ -157,12 +157,12 @@ fn damage_before_the_last_chunk_is_an_error() {
         let mut bytes = whole.clone();
         bytes[at] ^= 0x10;
         host::fs::write_atomically(dir.path().join(&name), &bytes).unwrap();
-        let error = open(dir.path()).err().unwrap_or_else(|| panic!("damage at {at} is not detected"));
+        let error = open(dir.path()).err().unwrap_or_else(|| panic!("damage at byte {at} was not detected"));
         assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
     }
 }
 
-/// Earlier versions named a file by its first entry, and by the number of files with that name.
+/// Earlier versions named a file after the index of its first entry, plus a counter to keep the names unique.
 #[test]
 fn a_journal_with_legacy_file_names_is_continued() {
     let dir = tempfile::tempdir().unwrap();
@@ -182,7 +182,7 @@ fn a_journal_with_legacy_file_names_is_continued() {
         journal.append(vec![records(2, index, 60_000 * index as i64, 60_000)]).unwrap();
     }
     drop(journal);
-    assert_eq!(files(dir.path()).len(), 5, "the last file was continued, and then rolled");
+    assert_eq!(files(dir.path()).len(), 5, "the last file should be appended to, and then rolled");
     assert_eq!(indexes(&open(dir.path()).unwrap()), [(1, 0), (2, 1), (2, 2), (2, 3)]);
 }
 
@@ -190,7 +190,7 @@ fn a_journal_with_legacy_file_names_is_continued() {
 fn purged_entries_are_deleted_from_disk() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open(dir.path()).unwrap();
-    // Each entry exceeds the file size, so each starts a new file.
+    // Each entry exceeds the file size limit, so each starts a new file.
     let mut base = 0;
     for index in 0..4 {
         journal.append(vec![records(1, index, base, 60_000)]).unwrap();

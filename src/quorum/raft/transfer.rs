@@ -1,5 +1,5 @@
 //! Transfer of entries to another voter. An entry may be too large for a slow link, so a long message is sent in parts.
-//! After a lost part or a broken connection, only that part is sent again.
+//! If a part is lost or the connection breaks, only the unacknowledged part is sent again.
 
 use std::io;
 
@@ -71,7 +71,7 @@ pub(super) struct PartialMessage {
 
 /// Result of adding a part.
 pub(super) enum PartOutcome<'a> {
-    /// The message is incomplete; this many bytes are received.
+    /// The message is incomplete; this many bytes have been received.
     Received(u64),
     /// The message is complete. The response must be passed to the guard.
     Complete(Bytes, PendingResponse<'a>),
@@ -131,13 +131,13 @@ mod tests {
     async fn repeated_late_and_foreign_parts_are_handled() {
         let reassembly = Reassembly::default();
         assert_eq!(add(&reassembly, 1, 0, b"abc").await, Ok(3));
-        assert_eq!(add(&reassembly, 1, 0, b"abc").await, Ok(3), "received already");
-        assert_eq!(add(&reassembly, 1, 5, b"f").await, Ok(3), "a part is missing");
-        assert_eq!(add(&reassembly, 2, 3, b"xyz").await, Ok(0), "another transfer starts");
-        assert_eq!(add(&reassembly, 2, 0, b"uvwxyzz").await, Ok(0), "more than the total");
+        assert_eq!(add(&reassembly, 1, 0, b"abc").await, Ok(3), "a repeated part should be ignored");
+        assert_eq!(add(&reassembly, 1, 5, b"f").await, Ok(3), "a part after a gap should be ignored");
+        assert_eq!(add(&reassembly, 2, 3, b"xyz").await, Ok(0), "a new transfer should start at byte 0");
+        assert_eq!(add(&reassembly, 2, 0, b"uvwxyzz").await, Ok(0), "an oversized part should be ignored");
         assert_eq!(add(&reassembly, 2, 0, b"uvw").await, Ok(3));
         let whole = Err(Bytes::from_static(b"uvwxyz"));
         assert_eq!(add(&reassembly, 2, 3, b"xyz").await, whole);
-        assert_eq!(add(&reassembly, 2, 3, b"xyz").await, whole, "the response was lost");
+        assert_eq!(add(&reassembly, 2, 3, b"xyz").await, whole, "a retry should get the cached response");
     }
 }

@@ -13,7 +13,7 @@ use crate::snapshot::KraftState;
 const SNAPSHOT: &[u8] = include_bytes!("../testdata/kafka-4.4.0-bootstrap.checkpoint");
 const DIRECTORY: &str = "Uwb7J8acRge9EbHdRgi7Og";
 
-/// Formats a directory as 4.4 does, with this bootstrap snapshot.
+/// Formats a directory as Apache Kafka 4.4 does, with this bootstrap snapshot.
 fn formatted(snapshot: &[u8]) -> Node {
     let node = Node::formatted(true);
     host::fs::remove_file(node.dir.path().join(BOOTSTRAP_FILE)).unwrap();
@@ -41,16 +41,16 @@ async fn the_first_leader_writes_the_bootstrap_records_to_the_log() {
             Ok(())
         })
         .unwrap();
-    assert_eq!(of_log, *image, "Apache Kafka 4.4 reads the log alone");
-    assert!(of_log.has_elr(), "and with it the cluster-wide min.insync.replicas");
+    assert_eq!(of_log, *image, "the log alone should yield the image, because Apache Kafka 4.4 reads only the log");
+    assert!(of_log.has_elr(), "the log should enable eligible leader replicas");
 
     let (quorum, again, _) = node.start().await;
-    assert_eq!(again, image, "the bootstrap records are written once");
+    assert_eq!(again, image, "the bootstrap records should be written only once");
     quorum.shutdown().await;
 }
 
 #[tokio::test]
-async fn an_unsupported_feature_level_is_reported_at_the_start() {
+async fn an_unsupported_feature_level_is_reported_at_startup() {
     let node = formatted(SNAPSHOT);
     let newer = FeatureLevelRecord { name: "metadata.version".into(), feature_level: 33, ..Default::default() };
     let record = Record::from(newer).encode(MetadataVersion::LATEST).unwrap();

@@ -60,7 +60,7 @@ async fn a_killed_leader_is_replaced_within_a_second() {
         cluster.all_reach(next.status().end).await;
     }
     let image = cluster.stop_and_compare().await;
-    assert_eq!(image.topics().count(), 8, "no acknowledged topic is lost");
+    assert_eq!(image.topics().count(), 8, "no acknowledged topic should be lost");
 }
 
 /// Timestamps come from the active controller's clock, whichever task or thread reads it.
@@ -97,7 +97,7 @@ async fn records_have_the_time_of_the_leader_that_wrote_them() {
 
 /// Both surviving voters are notified of the leader's death simultaneously and repeatedly.
 #[tokio::test(start_paused = true)]
-async fn repeated_suspicions_of_the_leader_split_no_votes() {
+async fn repeated_suspicions_of_the_leader_cause_no_split_vote() {
     let mut cluster = Cluster::started().await;
     for round in 0..20 {
         let node = cluster.leader().await.node();
@@ -150,7 +150,7 @@ async fn events_fail_without_a_majority() {
     create(&leader, "before").await.unwrap();
     let old_end = leader.status().end;
     cluster.net.isolate(leader.node());
-    // Submitted at once: the entry is on the leader's disk, but no other voter gets it.
+    // The leader has not noticed its isolation yet: it writes the entry to its disk, but no other voter gets it.
     let error = create(&leader, "lost").await.unwrap_err();
     assert!(error.contains("a majority of the controllers cannot be reached"), "{error}");
     let status = leader.status();
@@ -184,7 +184,7 @@ async fn a_replaced_leader_is_not_active_again_in_its_old_epoch() {
     cluster.net.heal();
     let again = status.wait_for(|status| status.epoch == epoch && (status.active || status.leader.is_some()));
     tokio::select! {
-        again = again => panic!("{:?}", *again.unwrap()),
+        again = again => panic!("the replaced leader resumed its old epoch: {:?}", *again.unwrap()),
         () = cluster.all_reach(next.status().end) => {}
     }
     assert_eq!(leader.status().leader, Some(next.node()));
@@ -228,7 +228,7 @@ async fn the_quorum_recovers_after_two_of_three_voters_restart() {
         cluster.start(other).await;
     }
     let leader = cluster.leader().await;
-    // The event got no reply: it may be committed or not, but at most once.
+    // The failed attempt may have been committed after all. Either way, the topic exists once after this retry.
     let _ = create(&leader, "maybe").await;
     create(&leader, "after").await.unwrap();
     cluster.all_reach(leader.status().end).await;
@@ -250,7 +250,7 @@ async fn an_isolated_voter_does_not_depose_the_leader() {
         cluster.net.heal();
         cluster.all_reach(leader.status().end).await;
     }
-    // A voter that receives nothing, but whose messages arrive.
+    // A one-way partition: the voter receives nothing from the leader, but its own messages arrive.
     cluster.net.cut(leader.node(), flapping);
     task::sleep(Duration::from_secs(5)).await;
     cluster.net.heal();
@@ -290,13 +290,13 @@ async fn a_voter_that_lags_too_far_gets_a_snapshot() {
     let back = cluster.start(late).await;
     cluster.all_reach(leader.status().end).await;
     let start = back.fetch(Offset(0), LeaderEpoch(0), 1 << 20).unwrap();
-    assert!(start.log_start > Offset(0), "the log starts after the snapshot");
+    assert!(start.log_start > Offset(0), "the log should start after the snapshot");
     let Fetched::Snapshot(id) = start.fetched else { panic!("{start:?}") };
     let chunk = back.fetch_snapshot(id, 0, 1 << 20).unwrap();
     assert_eq!(chunk.bytes.len() as u64, chunk.size);
     assert_eq!(back.fetch_snapshot(id, 10, 7).unwrap().bytes, chunk.bytes.slice(10..17));
     drop(back);
-    // The snapshot survives a kill, and the voter becomes the leader with it.
+    // The snapshot survives a kill, and the voter then helps to form a majority without the old leader.
     cluster.kill(late).await;
     cluster.start(late).await;
     cluster.all_reach(leader.status().end).await;

@@ -38,7 +38,7 @@ async fn distant_voters_replace_a_killed_leader() {
         let took = started_at.elapsed_ms();
         assert!(took < 5_000, "round {round}: {took} ms without an active controller");
         task::sleep(Duration::from_secs(30)).await;
-        assert_eq!((leader.status().epoch, leader.status().active), (epoch, true), "round {round}: the leader stays");
+        assert_eq!((leader.status().epoch, leader.status().active), (epoch, true), "round {round}: leadership lost");
         drop(leader);
         cluster.kill(node).await;
         let next = cluster.leader_among(&ALL.into_iter().filter(|other| *other != node).collect::<Vec<_>>()).await;

@@ -1,5 +1,5 @@
-//! Three logs as another program's quorum may leave them: committed records stay, uncommitted ones are never published,
-//! and the voters end with equal logs, whichever start first.
+//! Three voters start on logs left by another program, such as Apache Kafka. Committed records survive, uncommitted
+//! ones are never published, and the voters end with equal logs, in whatever order they start.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,7 +24,7 @@ struct ForeignLogs {
 }
 
 impl ForeignLogs {
-    /// `journals`: whether Ottla's own files still exist.
+    /// Prepares each voter's log and epoch. `journals` says which voters keep Ottla's own `raft-*` files.
     async fn new(logs: [Vec<TopicRecord>; 3], epochs: [i32; 3], journals: [bool; 3]) -> Self {
         let mut cluster = Cluster::started().await;
         let leader = cluster.leader().await;
@@ -81,7 +81,7 @@ impl ForeignLogs {
                 return;
             }
         }
-        panic!("no event is committed");
+        panic!("the topic could not be created in five attempts");
     }
 
     /// Starts all voters, and checks that their logs are equal and contain `committed` and all topics that were ever
@@ -149,7 +149,7 @@ async fn the_voter_without_the_committed_records_is_not_elected() {
             all.start(node).await;
         }
         let leader = all.cluster.leader().await;
-        assert_ne!(leader.node(), THREE, "it lacks committed records");
+        assert_ne!(leader.node(), THREE, "a voter that lacks committed records should not be elected");
         assert!(leader.status().epoch > LeaderEpoch(9));
         drop(leader);
         let mut committed = names(&full);
@@ -166,7 +166,7 @@ async fn a_late_voter_with_more_records_of_the_same_epoch_is_truncated() {
         all.start(TWO).await;
         all.create_on_all("before").await;
         let image = all.converge(&["ours".to_owned(), "a".to_owned()]).await;
-        assert!(image.topic("bb").is_none(), "never committed, and overwritten by another epoch");
+        assert!(image.topic("bb").is_none(), "the uncommitted record should be truncated");
     }
 }
 
@@ -257,7 +257,7 @@ async fn a_voter_with_only_a_snapshot_joins_the_others() {
     snapshot::write(&dir(three), id, times, &Default::default(), records).unwrap();
     all.start(THREE).await;
     all.note_published();
-    assert!(all.published.contains("bb"), "a snapshot is committed");
+    assert!(all.published.contains("bb"), "a snapshot should count as committed");
     all.start(ONE).await;
     all.create_on_all("two").await;
     all.converge(&names(&full)).await;
@@ -295,11 +295,11 @@ impl ForeignQuorum {
                 }
                 all.epochs[follower] = epoch;
                 let cut = shared < all.logs[follower].len();
-                // A follower truncates diverging records only when it gets new ones, or finds that the leader has none.
+                // A follower truncates diverging records only when it gets new ones in their place.
                 if !cut || upto > shared {
                     all.logs[follower] = all.logs[leader][..upto].to_vec();
                 }
-                // A record is committed when a majority has it, with a record of the leader's own epoch after it.
+                // A record is committed once a majority has a record of the leader's epoch at or after its offset.
                 if all.logs[follower].last().is_some_and(|last| last.0 == epoch) {
                     all.committed.extend(names(&all.logs[follower]));
                 }

@@ -18,7 +18,7 @@ pub(super) const TWO: NodeId = NodeId(2);
 pub(super) const THREE: NodeId = NodeId(3);
 pub(super) const ALL: [NodeId; 3] = [ONE, TWO, THREE];
 
-/// Longer than any operation, by the paused clock of the tests.
+/// A timeout that no operation should reach. The tests pause the clock, so waiting for it takes no real time.
 pub(super) const LONG: Duration = Duration::from_secs(60);
 
 /// Returns the initial wall-clock time of a voter.
@@ -264,7 +264,7 @@ impl Cluster {
         let _ = task.await;
         let _ = quorum.parts.running().raft.shutdown().await;
         // The task of the state machine cannot be awaited, and must not write to the directory after the next start.
-        // One reference is the handle's own.
+        // So wait until that task has dropped the publisher, which leaves only the reference in `quorum`.
         while Arc::strong_count(&quorum.parts.publisher) > 1 {
             task::yield_now().await;
         }
@@ -298,7 +298,7 @@ impl Cluster {
                 quorum
             });
         }
-        task::timeout(LONG, waits.join_next()).await.expect("a leader is elected").unwrap().unwrap()
+        task::timeout(LONG, waits.join_next()).await.expect("a leader should be elected").unwrap().unwrap()
     }
 
     pub(super) async fn leader(&self) -> Arc<Quorum> {
@@ -310,12 +310,13 @@ impl Cluster {
         for quorum in self.running() {
             let mut status = quorum.watch_status();
             let has = status.wait_for(|status| status.end >= end);
-            task::timeout(LONG, has).await.unwrap_or_else(|_| panic!("{} has all records", quorum.node())).unwrap();
+            task::timeout(LONG, has).await.unwrap_or_else(|_| panic!("{} did not catch up", quorum.node())).unwrap();
         }
     }
 
     /// Waits until all voters have everything, and stops them. Asserts that their images are equal and their logs
-    /// byte-for-byte identical. A log may only be longer by the epochs that started after the other voter had stopped.
+    /// byte-for-byte identical. Only the common offset range is compared, because new epochs may start while the voters
+    /// stop one by one.
     pub(super) async fn stop_and_compare(mut self) -> Image {
         let end = self.running().map(|quorum| quorum.status().end).max().unwrap();
         self.all_reach(end).await;
@@ -331,7 +332,7 @@ impl Cluster {
         let part = |log: &[(i64, Vec<u8>)]| log.iter().filter(|(base, _)| within(*base)).cloned().collect::<Vec<_>>();
         for log in &logs {
             assert!(part(log) == part(&logs[0]), "the logs differ: {:?} and {:?}", heads(log), heads(&logs[0]));
-            assert!(log.windows(2).all(|pair| pair[0].0 < pair[1].0), "offsets increase");
+            assert!(log.windows(2).all(|pair| pair[0].0 < pair[1].0), "offsets should increase");
             let next = model::batch::Batch::first(&log.last().unwrap().1).unwrap().next_offset();
             assert!(next >= end, "{:?} lacks records before {end}", heads(log));
         }

@@ -71,13 +71,13 @@ impl ObserverNode {
 pub(super) async fn reaches(observer: &Observer, end: Offset) {
     let mut status = observer.watch_status();
     let got = status.wait_for(|status| status.end >= end || status.failure.is_some());
-    let status = task::timeout(LONG, got).await.expect("the observer reaches the offset").unwrap().clone();
+    let status = task::timeout(LONG, got).await.expect("the observer should reach the offset").unwrap().clone();
     assert_eq!(status.failure, None);
     assert_eq!(observer.watch().borrow().end, status.end);
 }
 
 async fn reason(observer: &Observer) -> String {
-    task::timeout(LONG, observer.failed()).await.expect("the observer fails").to_string()
+    task::timeout(LONG, observer.failed()).await.expect("the observer should fail").to_string()
 }
 
 /// Fetches from the active controller.
@@ -167,7 +167,7 @@ async fn an_observer_follows_leader_changes_and_copies_the_log() {
     reaches(&observer, end).await;
     observer.shutdown().await;
     let ends: Vec<i64> = applied.lock().iter().map(|one| one.end.0).collect();
-    assert!(ends.windows(2).all(|pair| pair[0] < pair[1]), "each image once, in order: {ends:?}");
+    assert!(ends.windows(2).all(|pair| pair[0] < pair[1]), "images should be published once, in order: {ends:?}");
     assert_eq!(applied.lock().last().unwrap().image.topics().count(), 20);
     assert!(copy.files().iter().all(|name| !name.starts_with("raft-")), "{:?}", copy.files());
     cluster.all_reach(end).await;
@@ -190,7 +190,7 @@ async fn an_observer_continues_after_a_restart_and_a_torn_log() {
     observer.shutdown().await;
     assert!(copy.config.dir.join(METADATA_DIR).join("00000000000000000000.log").exists());
 
-    // Without a high watermark nothing is committed; a long wait changes nothing.
+    // Without a controller the observer learns no high watermark, so it publishes nothing however long it waits.
     let (observer, image, applied) = copy.start(no_controller()).await;
     assert_eq!(*image, Image::default());
     task::sleep(Duration::from_secs(30)).await;
@@ -262,13 +262,13 @@ async fn a_new_observer_starts_with_a_snapshot() {
     reaches(&observer, end).await;
     observer.shutdown().await;
     let id = quorum.latest_snapshot().unwrap();
-    assert_eq!(applied.lock()[0].end, id.end, "first the snapshot, then the log after it");
+    assert_eq!(applied.lock()[0].end, id.end, "the snapshot should be published first");
     let name = id.file_name();
     let (ours, theirs) = (copy.metadata_dir().join(&name), node.metadata_dir().join(&name));
     assert_eq!(host::fs::read(ours).unwrap(), host::fs::read(theirs).unwrap());
     assert!(copy.files().iter().all(|name| !name.ends_with(".part")), "{:?}", copy.files());
     let state = QuorumState::read(&copy.metadata_dir()).unwrap().unwrap();
-    assert_eq!((state.leader, state.static_voters), (NODE, None), "the voters are dynamic");
+    assert_eq!((state.leader, state.static_voters), (NODE, None), "quorum-state should list no static voters");
 
     // After a restart the snapshot alone is published.
     let (observer, image, _) = copy.start(no_controller()).await;
@@ -284,7 +284,7 @@ async fn a_new_observer_starts_with_a_snapshot() {
 async fn a_snapshot_received_before_a_crash_replaces_the_log() {
     let (node, quorum) = with_snapshot().await;
     let id = quorum.latest_snapshot().unwrap();
-    // The log is shorter, or has more records that were never committed, or is of a higher epoch that lost.
+    // The log ends before the snapshot, has uncommitted records beyond it, or has a higher, uncommitted epoch.
     for (records, epoch) in [(5, 1), (id.end.0 + 9, 1), (id.end.0 + 9, 7), (5, 7)] {
         let copy = ObserverNode::formatted(|_| {});
         host::fs::create_dir_all(copy.metadata_dir()).unwrap();
@@ -318,7 +318,7 @@ async fn an_observer_takes_snapshots_and_deletes_old_segments() {
     }
     observer.shutdown().await;
     let ids = snapshot::list(&copy.metadata_dir()).unwrap();
-    assert!(matches!(ids.as_slice(), [only] if only.end.0 > 200), "all but the latest are removed: {ids:?}");
+    assert!(matches!(ids.as_slice(), [only] if only.end.0 > 200), "one recent snapshot should remain: {ids:?}");
     let (observer, image, _) = copy.start(no_controller()).await;
     assert_eq!(observer.status().end, ids[0].end);
     assert!(image.topics().count() > 100);
@@ -400,7 +400,7 @@ async fn uncommitted_records_are_truncated() {
     let script = ScriptedSource::new(vec![
         // A batch that was cut short is fetched again.
         batches(1, -1, &[&first, &lost.slice(..lost.len() - 1)]),
-        // A high watermark within a batch commits nothing of it.
+        // A high watermark within a batch commits none of its records.
         batches(1, 1, &[&lost]),
         batches(1, 3, &[]),
         batches(2, -1, &[&also_lost]),
@@ -430,7 +430,7 @@ async fn truncation_ends_at_a_batch_boundary() {
     let (first, lost, also_lost) = (batch(0, 1, &["a", "b"]), batch(2, 3, &["c", "d"]), batch(4, 3, &["e"]));
     let written = batches(3, 2, &[&first, &lost, &also_lost]);
     let instead = batch(2, 5, &["instead"]);
-    // Epoch 2 ends at 6 on the leader, and has no records here; or the leader's offset lies within a batch here.
+    // The diverging epoch is unknown to the observer, ends within one of its batches, or ends between two batches.
     for (diverging_response, to) in
         [(diverging(5, 2, 6), (2, 1)), (diverging(5, 3, 3), (2, 1)), (diverging(5, 3, 4), (4, 3))]
     {
@@ -496,7 +496,7 @@ async fn invalid_responses_are_rejected_with_backoff() {
         batches(2, 9, &[&batch(1, 1, &["of before"])]),
         diverging(2, 2, 5),
         response(2, 9, Fetched::Snapshot(SnapshotId { epoch: LeaderEpoch(-1), end: Offset(-1) })),
-        // A valid response from a new leader; then one from the old leader, which does not know of it.
+        // A valid response from a new leader; then one from the old leader, which does not know that it was deposed.
         batches(3, 1, &[]),
         batches(2, 9, &[&batch(1, 2, &["of a deposed leader"])]),
         batches(3, 2, &[&next]),
@@ -541,7 +541,7 @@ async fn an_incomplete_or_corrupt_snapshot_is_rejected() {
         Err(io::ErrorKind::NotFound.into()),
         chunk(bytes.slice(..half), size),
         Err(io::ErrorKind::ConnectionReset.into()),
-        // The download continues.
+        // The download resumes after the connection error.
         chunk(bytes.slice(half..), size),
     ];
     let snapshot_response = || response(9, id.end.0, Fetched::Snapshot(id));
@@ -556,7 +556,7 @@ async fn an_incomplete_or_corrupt_snapshot_is_rejected() {
     reaches(&observer, id.end).await;
     assert_eq!(*observer.watch().borrow().image, image_in_snapshot(&node.metadata_dir(), id));
     assert_eq!(applied.lock().iter().map(|one| one.end).collect::<Vec<_>>(), [Offset(1), id.end]);
-    assert!(left.lock().is_empty(), "each invalid chunk is rejected at once");
+    assert!(left.lock().is_empty(), "each invalid chunk should be rejected at once");
     observer.shutdown().await;
     assert_eq!(snapshot::list(&copy.metadata_dir()).unwrap(), [id]);
     // The log continues after the snapshot.

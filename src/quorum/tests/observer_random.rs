@@ -1,5 +1,5 @@
-//! Random histories of controllers that lose records in elections, and an observer that fetches them with errors and
-//! restarts: it publishes committed records only, in order, and ends with the controllers' log.
+//! Random histories of controllers that lose uncommitted records in elections. Despite fetch errors and restarts, an
+//! observer publishes only committed records, in order, and ends up with the controllers' log.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -67,7 +67,7 @@ impl History {
         let keep = self.log.len() - self.dice.below(lost + 1) as usize;
         let before = self.log.clone();
         self.log.truncate(keep);
-        // Sometimes a leader with a diverging log: the committed records, then others that no majority has.
+        // Sometimes re-elect a deposed leader, whose log diverges after the committed records.
         let is_old = |one: &&Batch| one.end <= self.committed;
         let has_all = self.deposed_log.iter().filter(is_old).map(|one| &one.bytes).eq(self
             .log
@@ -188,7 +188,7 @@ async fn follow(seed: u64) {
         let (observer, image, applied) = copy.start(Controllers(history.clone())).await;
         assert!(
             *image == Image::default() || all.values().any(|known| known.image == image),
-            "the image was published before"
+            "the initial image should be empty or previously published"
         );
         let first = image.topics().count();
         while history.lock().fetches < until.min(MAX_FETCHES + 1) && observer.status().failure.is_none() {
@@ -203,7 +203,7 @@ async fn follow(seed: u64) {
         observer.shutdown().await;
         let applied = std::mem::take(&mut *applied.lock());
         assert!(applied.windows(2).all(|pair| pair[0].end < pair[1].end));
-        assert!(applied.iter().all(|one| one.image.topics().count() > first), "images only grow");
+        assert!(applied.iter().all(|one| one.image.topics().count() > first), "images should only grow");
         all.extend(applied.into_iter().map(|one| (one.end.0, one)));
         if done {
             break;
@@ -230,6 +230,6 @@ async fn an_observer_publishes_committed_records_only() {
     let first = std::env::var("OTTLA_SEED").ok().and_then(|n| n.parse().ok()).unwrap_or(0);
     for seed in first..first + seeds {
         eprintln!("seed {seed}");
-        host::task::timeout(LONG * 10, follow(seed)).await.expect("the history ends");
+        host::task::timeout(LONG * 10, follow(seed)).await.expect("the history should end in time");
     }
 }

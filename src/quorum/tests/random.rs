@@ -12,7 +12,7 @@ use super::*;
 /// Runs the schedule of a seed.
 async fn history(seed: u64) {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-    // Large entries are sent in parts, and some parts arrive twice.
+    // Every third seed uses slow links and large entries, which are sent in parts. Some parts arrive twice.
     let far_apart = seed % 3 == 2;
     let mut cluster = Cluster::formatted(|config| {
         config.log.snapshot_bytes = 3_000;
@@ -63,7 +63,7 @@ async fn history(seed: u64) {
             }
         }
         for (node, member) in &cluster.members {
-            assert!(member.ends.lock().windows(2).all(|pair| pair[0] < pair[1]), "the images of {node} grow");
+            assert!(member.ends.lock().windows(2).all(|pair| pair[0] < pair[1]), "images of {node} should grow");
         }
     }
     cluster.net.heal();
@@ -80,7 +80,7 @@ async fn history(seed: u64) {
             break;
         }
     }
-    cluster.all_reach(last.expect("events are committed again")).await;
+    cluster.all_reach(last.expect("the healed cluster should commit events")).await;
     let image = cluster.stop_and_compare().await;
     for name in acknowledged {
         assert!(image.topic(&name).is_some(), "{name} was acknowledged and is lost");

@@ -68,7 +68,7 @@ impl Log {
     }
 }
 
-/// Carries out the next step, and copies at most `most` records. Returns true if there was something to do.
+/// Carries out the next step, copying up to `most` records. Returns true if there was something to do.
 fn step(current: &Log, future: &mut Log, most: usize) -> bool {
     match next_step(current, future) {
         FutureLogStep::UpToDate => return false,
@@ -147,7 +147,7 @@ proptest! {
         let mut steps = 0;
         while step(&current, &mut future, 3) {
             steps += 1;
-            prop_assert!(steps < 1_000, "the steps do not end: {:?} {:?}", current, future);
+            prop_assert!(steps < 1_000, "the future log should catch up: {:?} {:?}", current, future);
         }
         future = future.aligned(&current);
         prop_assert_eq!((current.start, current.end()), (future.start, future.end()));
@@ -191,7 +191,7 @@ fn records_that_a_new_leader_replaced_are_copied_again() {
     current.truncate(3);
     assert_eq!(next_step(&current, &future), FutureLogStep::Truncate(Offset(3)));
     (5..8).for_each(|value| current.append(1, value));
-    // The log has the same length as before, so only the leader epochs differ.
+    // Both logs have the same length again, so only their leader epochs differ.
     current.truncate(5);
     assert_eq!(next_step(&current, &future), FutureLogStep::Truncate(Offset(3)));
     while step(&current, &mut future, 1) {}

@@ -1,4 +1,4 @@
-//! `LeaderEpochFileCache`, with one table for each method.
+//! Tests of the leader epoch cache (`LeaderEpochFileCache`) and its checkpoint file.
 
 use super::*;
 
@@ -28,7 +28,7 @@ fn epochs_and_start_offsets_increase() {
     for (given, left) in table {
         assert_eq!(entries(&cache(given)), *left, "{given:?}");
     }
-    assert!(!cache(&[(2, 10)]).assign(LeaderEpoch(2), Offset(10)), "an unchanged cache is not written");
+    assert!(!cache(&[(2, 10)]).assign(LeaderEpoch(2), Offset(10)), "the cache should report no change");
 }
 
 #[test]
@@ -111,7 +111,7 @@ mod properties {
                     1 => cache.truncate_from_start(Offset(offset)),
                     _ => cache.truncate_from_end(Offset(offset)),
                 };
-                prop_assert_eq!(changed, cache != before, "returns true for a change only");
+                prop_assert_eq!(changed, cache != before, "the result should say whether the cache changed");
                 let entries = entries(&cache);
                 prop_assert!(entries.windows(2).all(|pair| pair[0].0 < pair[1].0 && pair[0].1 < pair[1].1));
                 let read = EpochCache::from_checkpoint(&cache.to_checkpoint());
@@ -120,7 +120,7 @@ mod properties {
         }
 
         #[test]
-        fn any_text_is_a_checkpoint_or_an_error(text in "[0-9 \\-\n]{0,40}", other in "\\PC{0,40}") {
+        fn parsing_arbitrary_text_does_not_panic(text in "[0-9 \\-\n]{0,40}", other in "\\PC{0,40}") {
             let _ = (EpochCache::from_checkpoint(&text), EpochCache::from_checkpoint(&other));
         }
     }

@@ -41,8 +41,8 @@ pub(super) struct Entry {
 /// before larger ones.
 type Value = (bool, usize, i32);
 
-/// The idle time after which a session is stale, in milliseconds. A session younger than this cannot be evicted, except
-/// a consumer's session by a follower's.
+/// The idle time after which a session is stale, in milliseconds. A new session is also protected from eviction for
+/// this long, except that a follower's session may always evict a consumer's.
 pub(super) const EVICTION_MS: i64 = 120_000;
 
 impl Cache {
@@ -63,7 +63,7 @@ impl Cache {
         self.entries.len()
     }
 
-    /// Returns the number of partitions when the session was last used, or 0 if it does not exist.
+    /// Returns the number of partitions that a session had at its last use, or 0 if the session does not exist.
     pub(super) fn size_of(&self, id: i32) -> usize {
         self.entries.get(&id).map_or(0, |entry| entry.size)
     }
@@ -72,7 +72,7 @@ impl Cache {
         self.entries.get(&id).map(|entry| entry.session.clone())
     }
 
-    #[must_use = "it is dropped outside of the lock"]
+    #[must_use = "drop the entry after releasing the lock"]
     pub(super) fn remove(&mut self, id: i32) -> Option<Entry> {
         let entry = self.entries.remove(&id)?;
         self.partitions -= entry.size;

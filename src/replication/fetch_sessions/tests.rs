@@ -55,7 +55,7 @@ fn with_session() -> FetchSessions {
     sessions
 }
 
-/// Returns true if the next response contains partition 1 with this status.
+/// Returns true if the next response would contain partition 1, given that partition's status.
 fn is_sent(status_of_1: PartitionStatus) -> bool {
     let sessions = with_session();
     let context = sessions.begin(request(7, 1, &[], &[]), NOW).unwrap();
@@ -93,9 +93,9 @@ fn the_response_after_an_error_always_contains_the_partition() {
 fn a_partition_with_records_moves_to_the_end() {
     let sessions = with_session();
     let context = sessions.begin(request(7, 1, &[(1, 6), (4, 0)], &[2]), NOW).unwrap();
-    assert_eq!(to_read(&context), [(0, 0), (1, 6), (4, 0)], "changed in place, added at the end, one forgotten");
+    assert_eq!(to_read(&context), [(0, 0), (1, 6), (4, 0)], "1 should stay in place, 4 be added and 2 removed");
     let all = statuses(&context, |partition| PartitionStatus { has_records: partition == 0, ..UNCHANGED });
-    assert_eq!(sessions.finish(&context, &all, NOW, || 0).include, [true, false, true], "4 is new");
+    assert_eq!(sessions.finish(&context, &all, NOW, || 0).include, [true, false, true], "partition 4 is new");
     let context = sessions.begin(request(7, 2, &[], &[]), NOW).unwrap();
     assert_eq!(to_read(&context), [(1, 6), (4, 0), (0, 0)]);
 }
@@ -111,7 +111,7 @@ fn invalid_session_ids_and_epochs_are_rejected() {
 }
 
 #[test]
-fn a_response_to_an_outdated_request_has_an_invalid_epoch() {
+fn an_outdated_request_gets_invalid_fetch_session_epoch() {
     let sessions = with_session();
     let first = sessions.begin(request(7, 1, &[], &[]), NOW).unwrap();
     let second = sessions.begin(request(7, 2, &[], &[]), NOW).unwrap();
@@ -125,7 +125,7 @@ fn a_response_to_an_outdated_request_has_an_invalid_epoch() {
 fn sessions_close_when_they_are_empty_or_at_the_final_epoch() {
     let sessions = with_session();
     let context = sessions.begin(request(7, 1, &[], &[0, 1, 2]), NOW).unwrap();
-    assert!(!context.is_incremental() && sessions.is_empty(), "nothing left to fetch");
+    assert!(!context.is_incremental() && sessions.is_empty(), "an empty session should be closed");
     let sessions = with_session();
     let context = sessions.begin(request(7, FINAL_EPOCH, &[(3, 1)], &[]), NOW).unwrap();
     assert_eq!((to_read(&context), sessions.len()), (vec![(3, 1)], 0));
@@ -151,7 +151,7 @@ fn stale_sessions_are_evicted_first_then_the_least_valuable() {
     let sessions = FetchSessions::new(2);
     assert_eq!([open(&sessions, false, 3, 0, 1), open(&sessions, false, 2, 0, 2)], [1, 2]);
     assert_eq!(open(&sessions, false, 9, 10, 3), 0, "consumers do not evict new sessions");
-    assert_eq!(open(&sessions, true, 1, 10, 4), 4, "followers do, the smallest first");
+    assert_eq!(open(&sessions, true, 1, 10, 4), 4, "a follower should evict the smallest consumer session");
     assert_eq!(sessions.begin(request(2, 1, &[], &[]), Timestamp(10)), Err(ErrorCode::FetchSessionIdNotFound));
     assert_eq!(open(&sessions, false, 1, later, 5), 5, "the unused session is stale");
     assert_eq!(sessions.begin(request(1, 1, &[], &[]), Timestamp(later)), Err(ErrorCode::FetchSessionIdNotFound));
@@ -208,7 +208,7 @@ mod properties {
         #![proptest_config(Config { cases: 256, failure_persistence: None, ..Config::default() })]
 
         #[test]
-        fn any_requests_keep_the_cache_within_its_limits(
+        fn the_cache_stays_within_its_limits_under_random_requests(
             steps in vec((0i32..6, -1i32..4, vec(0i32..6, 0..4), vec(0i32..6, 0..4), any::<bool>(), 0i64..200_000), 0..60),
         ) {
             let sessions = FetchSessions::with_room(3, 12);

@@ -125,7 +125,7 @@ impl Fetcher {
         (!self.sent.is_empty() || !forgotten.is_empty()).then(|| self.build(partitions, forgotten))
     }
 
-    /// Delays throttled partitions that are not in sync until `until` (`shouldFollowerThrottle`).
+    /// Pauses out-of-sync throttled partitions until `until` (`shouldFollowerThrottle`).
     ///
     /// Looks at every partition, so call it only while the quota is exceeded.
     pub fn delay_throttled(
@@ -162,13 +162,13 @@ impl Fetcher {
     }
 
     /// Opens a new session with the next request. Needed when the last request got no response: the leader may or may
-    /// not have received it.
+    /// not have received that request.
     pub fn restart_session(&mut self) {
         self.session.restart();
     }
 
-    /// Returns the state of a partition of the response, if the response still applies: neither the leader epoch nor
-    /// the end of the follower's log has changed since the request.
+    /// Returns the follower state for a partition in the response, if the response still applies: neither the leader
+    /// epoch nor the end of the follower's log has changed since the request.
     pub fn current_follower(&mut self, key: TopicIdPartition) -> Option<&Follower> {
         let sent = self.sent.get(&key)?;
         let follower = &self.partitions.get(&key)?.follower;

@@ -1,4 +1,4 @@
-//! A follower, and a fetcher with several of them.
+//! Tests of a single `Follower`, and of a `Fetcher` with several partitions.
 
 use super::*;
 use crate::epochs::EpochCache;
@@ -184,14 +184,14 @@ fn fetcher() -> Fetcher {
 }
 
 #[test]
-fn a_session_is_sent_only_changed_partitions() {
+fn an_incremental_fetch_contains_only_changed_partitions() {
     let mut fetcher = fetcher();
     fetcher
         .update(key(1), LeaderEpoch(9), Offset(0), |follower| follower.appended(Offset(12), None, Offset(12)))
         .unwrap();
     assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 1, vec![1], vec![]));
     fetcher.on_response(session(77)).unwrap();
-    assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 2, vec![], vec![]), "an unchanged long poll");
+    assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 2, vec![], vec![]), "no partition has changed");
     fetcher.on_response(session(77)).unwrap();
     fetcher.remove(key(0));
     assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 3, vec![], vec![0]));
@@ -229,9 +229,9 @@ fn responses_to_outdated_requests_are_ignored() {
     let mut fetcher = fetcher();
     assert!(fetcher.current_follower(key(0)).is_some());
     let _ = fetcher.add(key(0), LeaderEpoch(10), &log_with(&[(1, 0)], 10));
-    assert!(fetcher.current_follower(key(0)).is_none(), "another epoch");
+    assert!(fetcher.current_follower(key(0)).is_none(), "the leader epoch has changed since the request");
     let _ = fetcher.update(key(1), LeaderEpoch(9), Offset(0), |follower| follower.truncated(Offset(5), None));
-    assert!(fetcher.current_follower(key(1)).is_none(), "another offset");
+    assert!(fetcher.current_follower(key(1)).is_none(), "the fetch offset has changed since the request");
     fetcher.remove(key(2));
     assert!(fetcher.current_follower(key(2)).is_none());
 }
@@ -240,7 +240,7 @@ fn responses_to_outdated_requests_are_ignored() {
 fn results_of_an_old_leader_epoch_are_ignored() {
     let mut fetcher = fetcher();
     let before = fetcher.current_follower(key(0)).unwrap().leader_epoch();
-    // Metadata arrives while the log is truncated.
+    // Metadata arrives while the log is being truncated.
     let _ = fetcher.add(key(0), LeaderEpoch(10), &log_with(&[(1, 0)], 10));
     assert_eq!(fetcher.update(key(0), before, Offset(0), |it| it.truncated(Offset(5), None)), None);
     assert_eq!(fetcher.follower(key(0)).unwrap().fetch_offset(), Offset(10));
@@ -273,7 +273,7 @@ fn throttled_partitions_are_fetched_after_their_delay() {
     assert_eq!(fetcher.next_ready(), Some(Timestamp(50)));
     assert_eq!(shape(fetcher.request(Timestamp(49))), (77, 2, vec![], vec![]));
     fetcher.on_response(session(77)).unwrap();
-    // The rate is still above the quota, and then below it.
+    // The rate is still above the quota at 50 ms, and is within the quota at 90 ms.
     fetcher.delay_throttled(Timestamp(50), Timestamp(90), |key| key.1.0 < 2);
     assert_eq!(shape(fetcher.request(Timestamp(50))), (77, 3, vec![], vec![]));
     fetcher.on_response(session(77)).unwrap();

@@ -46,8 +46,9 @@ pub enum IsrChangeResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PendingIsrChange {
     pub(super) isr_change: IsrChange,
-    /// The replica being added. The high watermark waits for it immediately, since the controller may commit the change
-    /// before the leader finds out. It also keeps waiting for a replica being removed, until the controller accepts.
+    /// The replica being added. It holds back the high watermark at once, since the controller may commit the change
+    /// before the leader finds out. A replica being removed holds back the high watermark until the controller accepts
+    /// the change.
     pub(super) added: Option<NodeId>,
 }
 
@@ -124,8 +125,8 @@ impl Leader {
         (isr.len() < self.isr.len()).then(|| self.propose(isr, None, brokers))
     }
 
-    /// Returns true if a follower may join the ISR: its broker is active, and has fetched in its registered epoch
-    /// (KIP-903).
+    /// Returns true if a follower may join the ISR: its broker is active, and its last fetch carried the registered
+    /// broker epoch or -1 (KIP-903).
     pub(super) fn is_eligible(&self, id: NodeId, progress: &Progress, brokers: &impl BrokerView) -> bool {
         match (progress.broker_epoch(), brokers.active(id)) {
             (Some(seen), Some(registered)) => seen.0 == -1 || seen == registered,

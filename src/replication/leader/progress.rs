@@ -7,7 +7,7 @@ use model::{BrokerEpoch, NodeId, Offset, Timestamp};
 pub struct FollowerFetch {
     /// The follower.
     pub follower: NodeId,
-    /// The follower's broker epoch, or -1 before Fetch 15 (KIP-903).
+    /// The follower's broker epoch, or -1 before Fetch v15 (KIP-903).
     pub broker_epoch: BrokerEpoch,
     /// The follower's log end offset.
     pub fetch_offset: Offset,
@@ -50,7 +50,7 @@ impl Progress {
         *self = Self { caught_up_at: if in_sync { now } else { LONG_AGO }, ..Self::default() };
     }
 
-    /// Starts another leader epoch of the same leader at `end`.
+    /// Resets the lag tracking when this broker stays leader in a new epoch. `end` is the leader's log end offset.
     pub(super) fn reset_for_new_epoch(&mut self, in_sync: bool, end: Offset, now: Timestamp) {
         let since = if in_sync { now } else { LONG_AGO };
         *self = Self { leader_end: end, fetched_at: since, caught_up_at: since, ..*self };
@@ -84,7 +84,7 @@ impl Progress {
         self.caught_up_at
     }
 
-    /// Returns the broker epoch of the last fetch (-1 before Fetch 15); `None` if the follower has not fetched since
+    /// Returns the broker epoch of the last fetch (-1 before Fetch v15); `None` if the follower has not fetched since
     /// this broker became leader.
     pub(super) fn broker_epoch(&self) -> Option<BrokerEpoch> {
         self.broker_epoch

@@ -11,7 +11,7 @@ pub struct Candidate {
     pub node: NodeId,
     /// The log end offset.
     pub end: Offset,
-    /// Milliseconds since it was last caught up with the leader.
+    /// Milliseconds since the replica was last caught up with the leader.
     pub lag_ms: i64,
 }
 

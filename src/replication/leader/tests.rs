@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 
-/// Broker epochs by broker id, and true for active brokers.
+/// For each broker id, the broker epoch and whether the broker is active.
 struct Cluster(RefCell<BTreeMap<i32, (i64, bool)>>);
 
 impl BrokerView for Cluster {
@@ -180,7 +180,7 @@ fn repeated_isr_expansions_do_not_keep_a_dead_follower_in_the_isr() {
         let shrink = effects.isr_change.unwrap();
         assert!(replicas(&shrink).iter().all(|(id, _)| *id != 2), "{shrink:?}");
         let effects = case.complete(&shrink, IsrChangeResult::Failed(ErrorCode::IneligibleReplica));
-        assert_eq!(effects.isr_change, None, "not before the next tick");
+        assert_eq!(effects.isr_change, None, "a rejected shrink should not be retried before the next tick");
         assert!(case.tick().is_some());
     }
 }
@@ -191,7 +191,7 @@ fn a_fenced_follower_does_not_hold_back_the_high_watermark() {
     let expansion = case.fetch(3, 10).isr_change.unwrap();
     let _ = case.complete(&expansion, IsrChangeResult::Failed(ErrorCode::IneligibleReplica));
     let _ = case.append(12);
-    assert_eq!(case.fetch(2, 12), LeaderEffects::default(), "3 caught up a moment ago");
+    assert_eq!(case.fetch(2, 12), LeaderEffects::default(), "follower 3 caught up a moment ago");
     case.brokers.set(3, 30, false);
     assert_eq!(case.leader.on_brokers_changed(Timestamp(0), &case.brokers), advanced(12));
 }
@@ -230,7 +230,7 @@ fn a_follower_below_the_start_of_the_leader_epoch_does_not_join_the_isr() {
 }
 
 #[test]
-fn a_fenced_follower_or_an_old_broker_epoch_does_not_join_the_isr() {
+fn a_follower_that_is_fenced_or_has_a_stale_broker_epoch_does_not_join_the_isr() {
     let mut case = case(&[1, 2], 10, 10);
     case.brokers.set(3, 30, false);
     assert_eq!(case.fetch(3, 10).isr_change, None);
@@ -251,7 +251,7 @@ fn a_caught_up_follower_outside_the_isr_holds_back_the_high_watermark() {
     let first = case.fetch(3, 10).isr_change.unwrap();
     assert_eq!(case.complete(&first, IsrChangeResult::Failed(ErrorCode::IneligibleReplica)), LeaderEffects::default());
     let _ = case.append(12);
-    assert_eq!(case.fetch(2, 12), LeaderEffects::default(), "3 caught up a moment ago and may be proposed again");
+    assert_eq!(case.fetch(2, 12), LeaderEffects::default(), "follower 3 is caught up and may be proposed again");
     case.now = 5_000;
     let _ = case.append(13);
     assert_eq!(case.fetch(2, 13), advanced(13));
@@ -268,7 +268,7 @@ fn a_failed_isr_change_is_retried_dropped_or_left_to_the_metadata() {
     // The same change is sent again at once, or a new one at the next fetch.
     assert_eq!(retried(ErrorCode::RequestTimedOut), (true, false));
     assert_eq!(retried(ErrorCode::OperationNotAttempted), (false, true));
-    assert_eq!(retried(ErrorCode::InvalidUpdateVersion), (false, false), "newer metadata decides");
+    assert_eq!(retried(ErrorCode::InvalidUpdateVersion), (false, false), "the leader should wait for metadata");
 }
 
 #[test]
@@ -283,7 +283,7 @@ fn newer_metadata_drops_a_pending_isr_change() {
 }
 
 #[test]
-fn metadata_older_than_the_last_isr_change_does_not_drop_the_next_one() {
+fn late_metadata_for_an_accepted_isr_change_does_not_drop_the_next_one() {
     let mut case = case(&[1], 10, 10);
     let first = case.fetch(2, 10).isr_change.unwrap();
     let _ = case.accept(&first);
@@ -342,5 +342,5 @@ fn the_low_watermark_is_the_lowest_log_start_offset_of_live_replicas() {
     assert_eq!(low(&case, 6), 5);
     case.brokers.set(2, 2, false);
     assert_eq!(low(&case, 8), 7, "broker 2 is fenced");
-    assert_eq!(low(&case, 6), 6, "the leader's log start offset");
+    assert_eq!(low(&case, 6), 6, "the leader's log start offset is the lowest");
 }

@@ -12,7 +12,7 @@ pub struct ActiveProducer {
     pub producer_epoch: ProducerEpoch,
     /// The last appended sequence number, or -1.
     pub last_sequence: Sequence,
-    /// The largest timestamp of the last batch.
+    /// The largest timestamp of the last batch, or the marker's timestamp if a marker came last.
     pub last_timestamp: Timestamp,
     /// The latest coordinator epoch of a marker, or -1.
     pub coordinator_epoch: i32,
@@ -23,7 +23,7 @@ pub struct ActiveProducer {
 }
 
 impl Producers {
-    /// Returns all producers that have not expired, by id.
+    /// Returns all producers that have not expired, ordered by id.
     pub fn active(&self) -> impl Iterator<Item = ActiveProducer> + '_ {
         self.producers.iter().map(|(id, entry)| ActiveProducer {
             producer_id: *id,

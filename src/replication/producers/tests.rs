@@ -67,7 +67,7 @@ fn sequence_numbers_must_be_in_order_or_duplicates() {
     let table = [
         (batch(0, 0, 3), Ok(0)),
         (batch(0, 3, 1), Ok(3)),
-        (batch(0, 0, 3), Ok(0)),        // A duplicate returns its offset.
+        (batch(0, 0, 3), Ok(0)),        // A duplicate gets the original offset.
         (batch(0, 0, 2), OUT_OF_ORDER), // Not the same batch: it ends earlier.
         (batch(0, 5, 1), OUT_OF_ORDER),
         (batch(0, 4, 1), Ok(4)),
@@ -112,7 +112,7 @@ fn sequence_numbers_wrap() {
 }
 
 #[test]
-fn an_empty_partition_requires_the_first_sequence_number() {
+fn a_partition_that_never_had_records_requires_sequence_0() {
     let mut log = Producers::default();
     assert_eq!(send(&mut log, &batch(0, 1, 1)), OUT_OF_ORDER, "the second batch overtook the first");
     assert_eq!([send(&mut log, &batch(0, 0, 1)), send(&mut log, &batch(0, 1, 1))], [Ok(0), Ok(1)]);
@@ -156,7 +156,7 @@ fn transactions_hold_back_the_last_stable_offset_until_their_markers_are_replica
 }
 
 #[test]
-fn transactions_reject_other_batches_and_old_markers() {
+fn non_transactional_batches_in_a_transaction_and_stale_markers_are_rejected() {
     let mut log = Producers::default();
     log.append(&in_transaction(1, 0, 1), Offset(0));
     let code = |log: &Producers, batch: &BatchInfo, origin| {
@@ -169,7 +169,7 @@ fn transactions_reject_other_batches_and_old_markers() {
         code(&log, &marker(2, true, 4), AppendOrigin::Coordinator),
         Err(ErrorCode::TransactionCoordinatorFenced)
     );
-    assert_eq!(send(&mut log, &in_transaction(1, 1, 1)), FENCED, "the marker's epoch fences");
+    assert_eq!(send(&mut log, &in_transaction(1, 1, 1)), FENCED, "the marker should fence the older epoch");
     assert_eq!(send(&mut log, &in_transaction(2, 1, 1)), OUT_OF_ORDER);
     assert_eq!(send(&mut log, &in_transaction(2, 0, 1)), Ok(2));
 }
@@ -244,7 +244,7 @@ fn snapshots_have_kafkas_format() {
     assert_eq!(
         (days_later.len(), days_later.first_unstable_offset()),
         (1, Some(Offset(100))),
-        "open transactions stay"
+        "a producer with an open transaction should not expire"
     );
 }
 

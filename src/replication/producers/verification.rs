@@ -1,8 +1,8 @@
 //! Verifications of transactions before their first append to the partition (KIP-890, `VerificationStateEntry`).
 //!
 //! The leader asks the transaction coordinator whether the transaction is open and includes the partition. Meanwhile a
-//! marker may end the transaction, and the next one may begin. Therefore the first append needs the guard of its own
-//! verification, and each marker invalidates the producer's guard.
+//! marker may end the transaction, and the next transaction may begin. Therefore the first append needs the guard of
+//! its own verification, and each marker invalidates the producer's guard.
 
 use model::{ProducerEpoch, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
 
@@ -13,8 +13,8 @@ use crate::validate::BatchInfo;
 /// start one for any producer id.
 const MAX_VERIFICATIONS: usize = 10_000;
 
-/// The verification of a producer that has no open transaction yet. All its requests share this state until the first
-/// append, including retries of rejected batches.
+/// The verification of a producer that has no open transaction yet. Until the first append, all of the producer's
+/// requests share this state, including retries of rejected batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Verification {
     pub(super) guard: VerificationGuard,
@@ -45,7 +45,8 @@ impl Verification {
 impl Producers {
     /// Starts or continues the verification of a producer's transaction (`maybeStartTransactionVerification`). Returns
     /// [`TransactionCheck::Ongoing`] if the transaction is already open on the partition and needs no verification.
-    /// Otherwise ask the transaction coordinator, and append with the returned check if it agrees.
+    /// Otherwise the caller must ask the transaction coordinator to confirm the transaction, and then append with the
+    /// returned check.
     ///
     /// `sequence` is the first sequence number of the batch to append; `guard` is random.
     ///

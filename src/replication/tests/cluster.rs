@@ -107,7 +107,7 @@ struct Broker {
     writers: Vec<Offset>,
 }
 
-/// A fetch response that the follower processes. Metadata may arrive before each step.
+/// A fetch response that the follower is partway through processing. Metadata may arrive before each step.
 #[derive(Debug)]
 enum PendingStep {
     Responded {
@@ -368,7 +368,7 @@ impl Cluster {
             Some(PendingStep::Responded { request, step, response }) => {
                 let high_watermark = match (step, response) {
                     (FollowerStep::Append, Response::Records { entries, high_watermark }) => {
-                        assert_eq!(request.fetch_offset, disk.end(), "a gap on {id}");
+                        assert_eq!(request.fetch_offset, disk.end(), "{id} should append at its log end offset");
                         entries.into_iter().for_each(|entry| disk.push(entry));
                         disk.high_watermark = disk.high_watermark.max(high_watermark.min(disk.end().0));
                         Some(high_watermark)
@@ -379,7 +379,7 @@ impl Cluster {
                         None
                     }
                     // Happens after unclean elections only.
-                    (FollowerStep::ListOffsets, _) => panic!("{id} is out of range"),
+                    (FollowerStep::ListOffsets, _) => panic!("the fetch offset of broker {id} is out of range"),
                     _ => return,
                 };
                 let (epoch, end, last_epoch) = (request.leader_epoch, disk.end(), disk.latest_epoch());
@@ -395,7 +395,7 @@ impl Cluster {
         }
     }
 
-    /// Delivers an ISR change to the controller, and its response if `is_answered`.
+    /// Delivers an ISR change to the controller. The response reaches the leader only if `is_answered`.
     pub fn alter(&mut self, id: i32, is_answered: bool) {
         let Some(isr_change) = self.brokers.get_mut(&id).filter(|it| it.up).and_then(|it| it.isr_change.take()) else {
             return;
@@ -538,8 +538,8 @@ impl Cluster {
             self.image
         );
         let logs: BTreeSet<_> = self.brokers.values().map(|it| it.disk.log.clone()).collect();
-        assert_eq!(logs.len(), 1, "the replicas differ");
-        assert_eq!(self.committed.len(), self.brokers[&1].disk.log.len(), "some records are not committed");
+        assert_eq!(logs.len(), 1, "all replicas should have the same log");
+        assert_eq!(self.committed.len(), self.brokers[&1].disk.log.len(), "all records should be committed");
     }
 
     /// Carries out a leader's effects, and compares the records that it commits with those committed before.

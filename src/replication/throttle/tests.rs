@@ -52,13 +52,13 @@ fn the_average_rate_is_within_the_quota() {
 fn the_rate_is_within_the_quota_again_at_the_returned_time() {
     let mut throttle = throttle(1_000);
     throttle.record(1_000, Timestamp(0));
-    assert_eq!(throttle.free_at(Timestamp(0)), None, "the quota of one second");
+    assert_eq!(throttle.free_at(Timestamp(0)), None, "one second's quota should be available at once");
     throttle.record(1_500, Timestamp(100));
     assert_eq!(throttle.free_at(Timestamp(200)), Some(Timestamp(2_500)));
     assert!(throttle.is_exceeded(Timestamp(2_499)));
     assert!(!throttle.is_exceeded(Timestamp(2_500)));
     throttle.record(500, Timestamp(3_000));
-    assert!(!throttle.is_exceeded(Timestamp(3_000)), "3,000 in three seconds");
+    assert!(!throttle.is_exceeded(Timestamp(3_000)), "3,000 bytes in three seconds should be within the quota");
     throttle.record(1, Timestamp(3_000));
     assert_eq!(throttle.free_at(Timestamp(3_000)), Some(Timestamp(3_001)));
 }

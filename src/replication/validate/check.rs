@@ -122,8 +122,8 @@ impl From<BatchError> for ValidationError {
     }
 }
 
-/// Returns the error for a malformed batch, with Kafka's code. Some are UNKNOWN_SERVER_ERROR, since Kafka has no
-/// matching exception.
+/// Returns the error for a malformed batch, with Kafka's code. Compression errors become UNKNOWN_SERVER_ERROR, since
+/// Kafka has no specific code for them.
 pub(super) fn error_of(error: BatchError) -> ValidationError {
     let code = match error {
         BatchError::Records(_) => ErrorCode::InvalidRecord,

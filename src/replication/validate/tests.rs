@@ -11,8 +11,8 @@ use super::*;
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
 
-/// Returns a batch of three records, 5 ms apart. The middle one has the latest timestamp, and the first one has the
-/// given key.
+/// Returns a batch of three records. The middle one's timestamp is 5 ms later than the others', and the first one has
+/// the given key.
 fn built(settings: BatchSettings, key: Option<&[u8]>) -> Vec<u8> {
     let mut builder = BatchBuilder::new(settings);
     builder.append(key, Some(b"one"), &[], NOW);
@@ -62,7 +62,7 @@ fn invalid_headers_of_clients_are_rejected() {
         ("followed by the start of a batch of an unknown format", [good(), vec![9; 30]].concat(), CorruptMessage),
         ("a flipped bit", flipped, CorruptMessage),
         ("length 13", with(good(), 8, &[0, 0, 0, 13]), CorruptMessage),
-        ("length 48, without all of a header", with(good(), 8, &[0, 0, 0, 48]), CorruptMessage),
+        ("length 48, shorter than a header", with(good(), 8, &[0, 0, 0, 48]), CorruptMessage),
         ("magic 1", with(good(), 16, &[1]), InvalidRecord),
         ("magic 3", with(good(), 16, &[3]), CorruptMessage),
         ("magic -1", with(good(), 16, &[255]), CorruptMessage),
@@ -76,8 +76,8 @@ fn invalid_headers_of_clients_are_rejected() {
         ("last offset delta too large", with(good(), 23, &3i32.to_be_bytes()), InvalidRecord),
         ("count 0", with(good(), 57, &0i32.to_be_bytes()), InvalidRecord),
         ("count -1", with(good(), 57, &(-1i32).to_be_bytes()), InvalidRecord),
-        ("one too many in both", with(with(good(), 57, &4i32.to_be_bytes()), 23, &3i32.to_be_bytes()), InvalidRecord),
-        ("one too few in both", with(with(good(), 57, &2i32.to_be_bytes()), 23, &1i32.to_be_bytes()), InvalidRecord),
+        ("count, delta too high", with(with(good(), 57, &4i32.to_be_bytes()), 23, &3i32.to_be_bytes()), InvalidRecord),
+        ("count, delta too low", with(with(good(), 57, &2i32.to_be_bytes()), 23, &1i32.to_be_bytes()), InvalidRecord),
         ("a producer", producer(5, 0, 0), None),
         ("a producer without a sequence", producer(5, 0, -1), InvalidRecord),
         ("a sequence without a producer", producer(-1, -1, 7), None),
@@ -107,7 +107,7 @@ fn size_limits_and_codecs_are_checked() {
     assert_eq!(code(&good(), &small), ErrorCode::None);
     let short = Rules { max_decompressed_record_bytes: 2, ..rules.clone() };
     assert_eq!(code(&compressed(Compression::Lz4), &short), ErrorCode::InvalidRecord);
-    assert_eq!(code(&good(), &short), ErrorCode::None, "max.message.bytes limits it");
+    assert_eq!(code(&good(), &short), ErrorCode::None, "the limit should apply to compressed records only");
     // A batch can become too large with another codec.
     let rebuilt = Rules {
         compression: TargetCompression::Codec { codec: Compression::None, level: None },
@@ -149,7 +149,7 @@ fn invalid_records_are_reported_one_by_one() {
 }
 
 #[test]
-fn a_record_without_a_timestamp_is_always_valid() {
+fn timestamp_limits_do_not_apply_to_a_record_without_a_timestamp() {
     let mut builder = BatchBuilder::new(BatchSettings::default());
     builder.append(None, None, &[], Timestamp::NONE);
     let strict = Rules { before_max_ms: 0, after_max_ms: 0, ..Rules::default() };

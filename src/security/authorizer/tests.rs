@@ -30,7 +30,7 @@ fn client(user: &str) -> Client {
 }
 
 #[test]
-fn the_most_specific_denial_decides() {
+fn a_deny_acl_overrides_allow_acls() {
     let image = image(&[
         (Literal, "orders", "User:alice", "*", Allow),
         (Prefixed, "or", "User:*", "10.0.0.1", Allow),
@@ -45,17 +45,17 @@ fn the_most_specific_denial_decides() {
     };
     use AclOperation::*;
     assert!(may("alice", Write, "orders"));
-    assert!(may("dave", Write, "orders"), "by the prefix");
+    assert!(may("dave", Write, "orders"), "the prefixed ACL should allow the write");
     assert!(!may("bob", Write, "orders"));
     assert!(may("bob", Write, "ora"));
     assert!(!may("carol", Write, "orders"));
     assert!(!may("dave", Write, "ore"));
-    assert!(may("dave", Write, "öl") && !may("dave", Write, "ö"), "the ACL for all topics covers it");
-    assert!(may("alice", Describe, "orders"), "included in Write");
+    assert!(may("dave", Write, "öl") && !may("dave", Write, "ö"), "the `*` ACL should disable the default allow");
+    assert!(may("alice", Describe, "orders"), "Write should imply Describe");
     assert!(!may("alice", Read, "orders"));
     assert!(may("root", Delete, "orders") && may("CN=admin,O=x", Delete, "orders"));
     let group = authorizer.authorize(&image.acls, &client("bob"), Read, (Group, "orders"));
-    assert_eq!(group, Rule::Default { is_allowed: true }, "no ACL covers groups");
+    assert_eq!(group, Rule::Default { is_allowed: true }, "the default should apply: no ACL covers groups");
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn producers_need_one_topic_that_they_may_write_to() {
 }
 
 #[test]
-fn super_users_have_types() {
+fn a_super_user_needs_a_principal_type() {
     let error = Authorizer::new(Some("User:a; b"), None).unwrap_err();
     assert_eq!(error, "expected a string in format principalType:principalName but got b");
 }

@@ -1,5 +1,5 @@
-//! The client's side of an authentication (`ScramSaslClient`, `PlainSaslClient`, `OAuthBearerSaslClient`): this
-//! node authenticates to others.
+//! The client's side of an authentication (`ScramSaslClient`, `PlainSaslClient`, `OAuthBearerSaslClient`). This node
+//! uses it to authenticate to other nodes.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;

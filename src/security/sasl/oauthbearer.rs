@@ -1,5 +1,5 @@
 //! The server's side of OAUTHBEARER (RFC 7628, `OAuthBearerSaslServer`). If the client's token is rejected, the server
-//! sends an error challenge, and fails the authentication once the client has acknowledged it.
+//! sends an error challenge, and fails the authentication once the client has acknowledged the challenge.
 
 use super::{Credentials, Evaluation, SaslError};
 
@@ -9,7 +9,7 @@ const SEPARATOR: char = '\x01';
 /// The state of an exchange.
 #[derive(Debug, Default)]
 pub struct OAuthBearerServer {
-    /// The error challenge that was sent to the client and awaits its acknowledgement.
+    /// The error challenge that was sent to the client and has not been acknowledged yet.
     rejection: Option<String>,
 }
 
@@ -79,7 +79,7 @@ impl<'a> ClientMessage<'a> {
     }
 }
 
-/// Returns true for a name in which `=` and `,` are escaped.
+/// Returns true if `name` is non-empty ASCII without NULs, and contains `=` only in the escapes `=2C` and `=3D`.
 fn is_name(name: &str) -> bool {
     let is_plain = |part: &str| part.chars().all(|c| c.is_ascii() && c != '\0');
     let mut parts = name.split('=');

@@ -113,7 +113,7 @@ impl<'a> ClientFirst<'a> {
     }
 }
 
-/// Escapes a name: `,` is `=2C`, and `=` is `=3D`.
+/// Escapes a name: `,` becomes `=2C`, and `=` becomes `=3D`.
 pub(super) fn escape(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
@@ -176,7 +176,7 @@ mod tests {
             server.evaluate(last.as_bytes(), &User),
             Ok(Evaluation::Complete { token, user: AuthenticatedUser::new("user".into()) })
         );
-        assert_eq!(server.evaluate(last.as_bytes(), &User), Err(SaslError::InvalidCredentials), "a replay");
+        assert_eq!(server.evaluate(last.as_bytes(), &User), Err(SaslError::InvalidCredentials), "a replay should fail");
     }
 
     #[test]

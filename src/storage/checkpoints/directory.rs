@@ -2,8 +2,8 @@
 //!
 //! A checkpoint is keyed by topic and partition and rarely written, so it can outlive the log that it describes: a
 //! topic is deleted and created again, or the log is truncated. Therefore the checkpoint is rewritten before the log's
-//! files change, so that a restart never applies a stale offset to them. One write applies the pending limits of all
-//! logs.
+//! files change, so that a restart never applies a stale offset to them. A log whose offsets must be lowered registers
+//! a [`Limit`], and one write applies the pending limits of all logs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -47,8 +47,8 @@ impl DirCheckpoints {
         Ok(offsets)
     }
 
-    /// Replaces the checkpoint `name`; see [`super::write`]. `offsets` gets the offsets on disk and returns the new
-    /// ones. It runs under the lock, so no other write comes in between.
+    /// Replaces the checkpoint `name`; see [`super::write`]. The `offsets` closure takes the offsets on disk and
+    /// returns the new ones. It runs under the lock, so no other write comes in between.
     pub fn write(&self, name: &'static str, offsets: impl FnOnce(&Offsets) -> Offsets) -> Result<(), CheckpointError> {
         let mut on_disk = self.on_disk.lock();
         let offsets = offsets(on_disk.entry(name).or_default());
@@ -72,7 +72,7 @@ impl DirCheckpoints {
         Ok(())
     }
 
-    /// Drops the limit of a deleted log, and returns the checkpoints that still contain it. They must be rewritten
+    /// Drops the limit of a deleted log, and returns the checkpoints that still list the log. They must be rewritten
     /// before a new log of the same name is created.
     pub fn forget(&self, at: &TopicPartition) -> Vec<&'static str> {
         let on_disk = self.on_disk.lock();
@@ -88,7 +88,7 @@ impl DirCheckpoints {
         known.end = known.end.min(limit.end);
     }
 
-    /// Rewrites the files that exceed a limit, for all limited logs at once.
+    /// Applies all pending limits at once, rewriting each file that has an offset above its log's limit.
     pub fn apply_limits(&self) -> Result<(), CheckpointError> {
         let mut on_disk = self.on_disk.lock();
         // Hold the lock until all files are written: other logs may rely on this write to persist their limits.

@@ -1,4 +1,4 @@
-//! Appends batches with one write: the producer's own bytes, with a new 16-byte prefix for each batch.
+//! Appends batches with a single write. A leader replaces only the first 16 bytes of each validated batch.
 
 use std::io::{self, IoSlice};
 use std::sync::atomic::Ordering;
@@ -108,7 +108,8 @@ impl Log {
 
     /// Appends batches fetched from the leader of `epoch`, with their offsets and epochs unchanged. An incomplete batch
     /// at the end of `bytes` is ignored. The append stops at the first invalid batch; the next fetch starts there.
-    /// The batches may exceed `segment.bytes`, which can be lowered after the leader has accepted them (KAFKA-17375).
+    /// The batches may exceed `segment.bytes`, because that limit may have been lowered since the leader accepted them
+    /// (KAFKA-17375).
     ///
     /// # Errors
     /// Nothing was appended, because the first batch is corrupt ([`AppendError::Batch`]), is below the log end offset
@@ -145,8 +146,8 @@ impl Log {
     pub fn begin_epoch(&self, epoch: LeaderEpoch) -> Result<(), StorageError> {
         let writer = self.writer.lock();
         self.check(&writer)?;
-        // Defer the checkpoint write until the first append or the close: thousands of partitions can get a new epoch
-        // at once when a broker starts.
+        // Defer the checkpoint write until the log is appended to or closed: thousands of partitions can get a new
+        // epoch at once when a broker starts.
         if self.epochs.write().assign(epoch, self.end_offset()) {
             self.epochs_unwritten.store(true, Ordering::Release);
         }
@@ -193,8 +194,8 @@ impl Log {
         active.set_size(position + bytes);
         let end = last.last().plus(1);
         writer.next_offset = end;
-        // Publish the first unstable offset before the log end offset. Followers may fetch at once and advance the high
-        // watermark, and the last stable offset must not follow it into an open transaction.
+        // Publish the first unstable offset before the log end offset. Otherwise a follower's fetch could advance the
+        // high watermark in between, which would move the last stable offset into an open transaction.
         self.publish_unstable(writer);
         *self.log_end.write() = LogEnd { end, base: active.base, size: position + bytes };
         Ok(self.appended(first.base, last.last(), append_time))

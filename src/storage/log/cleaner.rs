@@ -2,13 +2,13 @@
 //!
 //! [`Log::cleanable`] returns the dirty range and whether a compaction is due. [`Log::begin_cleaning`] starts a
 //! [`Cleaning`], which works in small steps, so that the caller can throttle it. [`Cleaning::step`] is called until it
-//! returns [`CleanStep::Done`] or an error. Its stages:
+//! returns [`CleanStep::Done`] or an error. A compaction has two stages:
 //!
 //! 1. `Map` reads the dirty segments, and stores the last offset of each key in the offset map.
 //! 2. `Copy` rewrites all segments up to the end of the offset map without the superseded records, merges small
 //!    segments, and swaps the new segments in.
 //!
-//! A truncation, a deletion, a close, or dropping the [`Cleaning`] aborts the compaction. This is safe at any point.
+//! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. Aborts are safe.
 
 mod group;
 mod offset_map;
@@ -49,8 +49,8 @@ pub struct CleanerConfig {
     pub map_bytes: u64,
     /// `log.cleaner.io.buffer.load.factor`: the maximum fill level of the offset map, from 0 to 1.
     pub load_factor: f64,
-    /// Bytes per read, except for larger batches: half of `log.cleaner.io.buffer.size`, divided by
-    /// `log.cleaner.threads`.
+    /// Bytes per read: half of `log.cleaner.io.buffer.size`, divided by `log.cleaner.threads`. A batch that is larger
+    /// than this is read whole.
     pub buffer_bytes: usize,
 }
 
@@ -121,14 +121,14 @@ pub struct CleanerStats {
     pub map_utilization: f64,
 }
 
-/// A running compaction. Dropping it aborts it.
+/// A running compaction. It is aborted when dropped.
 pub struct Cleaning {
     log: Arc<Log>,
     generation: u64,
     cleaner_config: CleanerConfig,
     range: CleanableRange,
     now: Timestamp,
-    /// The maximum size of a compacted segment. Recompressed records can be larger than before.
+    /// The maximum size of a compacted segment. A limit is needed because recompression can make records larger.
     pub(super) max_segment_bytes: u64,
     map: OffsetMap,
     transactions: Transactions,
@@ -185,7 +185,7 @@ impl Log {
             && checkpoint != range.first_dirty
         {
             let (dir, start) = (self.dir(), range.first_dirty);
-            // Warn only without the delete policy: retention routinely moves the log start offset past the checkpoint.
+            // No warning with the delete policy: retention routinely moves the log start offset past the checkpoint.
             if !config.delete {
                 tracing::warn!(
                     dir = %dir.display(), %checkpoint, %start,
@@ -368,7 +368,7 @@ impl Cleaning {
         Ok(CleanStep::More(0))
     }
 
-    /// Copies some batches of a group, or replaces its segments if all are copied (`Cleaner.cleanSegments`).
+    /// Copies a group's next batches, or swaps in the new segments once no batch is left (`Cleaner.cleanSegments`).
     fn clean_segments(&mut self) -> Result<CleanStep, CleanError> {
         let Stage::Copy { left, group } = &mut self.stage else { return Ok(CleanStep::More(0)) };
         let Some(mut current) = group.take() else {

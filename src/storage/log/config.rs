@@ -15,7 +15,7 @@ pub struct LogConfig {
     pub index_interval_bytes: u64,
     /// `flush.messages`: sync after this many records.
     pub flush_messages: i64,
-    /// `flush.ms`: sync records after this time.
+    /// `flush.ms`: sync unsynced records at this interval.
     pub flush_ms: i64,
     /// `retention.bytes`: delete the oldest segments as long as at least this many bytes remain; no limit if negative.
     pub retention_bytes: i64,

@@ -22,7 +22,7 @@ pub enum CopyStep {
     NotReady,
 }
 
-/// Why a copy step failed, by the log that caused it.
+/// Why a copy step failed. The variant tells which of the two logs failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError {
     /// Reading the current log failed.
@@ -110,7 +110,7 @@ impl Log {
     ///
     /// # Errors
     /// Besides read errors, [`StorageError::Corrupt`] if a batch's leader epoch disagrees with the epoch cache. The
-    /// checksum does not cover the epoch, and every attempt to copy the log would diverge at that batch.
+    /// checksum does not cover the epoch. Without this check, every copy of the log would diverge at that batch.
     fn read_untruncated(&self, from: Offset, max_bytes: usize) -> Result<Bytes, StorageError> {
         let before = self.truncations();
         let read = match self.read(from, max_bytes, self.end_offset(), true) {

@@ -92,7 +92,7 @@ pub enum AppendError {
     /// The batches are larger than `segment.bytes`.
     #[error("{size} bytes do not fit into a segment of {limit} bytes")]
     TooLarge {
-        /// The bytes to append.
+        /// The size of the batches, in bytes.
         size: u64,
         /// `segment.bytes`.
         limit: u64,

@@ -36,7 +36,7 @@ pub fn parse(name: &str) -> Option<(Offset, &str)> {
     Some((Offset(offset), suffix))
 }
 
-/// The directory of a partition. Deletions and moves rename it.
+/// The directory of a partition. It is renamed when the partition is deleted or moved.
 #[derive(Debug)]
 pub(super) struct PartitionDir(RwLock<PathBuf>);
 
@@ -72,7 +72,7 @@ impl PartitionDir {
     }
 }
 
-/// Removes a file; returns false if there is none.
+/// Removes a file; returns false if it does not exist.
 pub(super) fn remove_if_there(path: &Path) -> io::Result<bool> {
     match host::fs::remove_file(path) {
         Ok(()) => Ok(true),
@@ -113,7 +113,7 @@ impl DeletedFiles {
     }
 }
 
-/// Reads the topic id in `partition.metadata`; `None` if there is no file, or it has no id.
+/// Reads the topic id in `partition.metadata`; `None` if the file does not exist or the id is zero.
 pub fn read_topic_id(dir: &Path) -> Result<Option<TopicId>, OpenError> {
     let path = dir.join(METADATA);
     let text = match host::fs::read_to_string(&path) {

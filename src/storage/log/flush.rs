@@ -70,16 +70,16 @@ impl Log {
         self.log_end.read().base > self.recovery_point() || self.is_sealed_dirty.load(Ordering::Acquire)
     }
 
-    /// Syncs the sealed segments and writes the recovery point to disk, before compacted segments replace them.
-    /// Otherwise a crash could lose the records that supersede the removed ones, and recovery would mistake compaction
-    /// gaps above the recovery point for data loss.
+    /// Syncs the sealed segments and writes the recovery point to disk. Called before compacted segments are swapped
+    /// in. Otherwise a crash could lose the newer records of the keys that were compacted, and recovery would mistake
+    /// compaction gaps above the recovery point for data loss.
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;
         let Some((checkpoints, at)) = &self.checkpoints else { return Ok(()) };
         Ok(checkpoints.set_recovery_point(at, || self.recovery_checkpoint())?)
     }
 
-    /// Syncs if `flush.messages` records are unsynced.
+    /// Syncs if at least `flush.messages` records are unsynced.
     pub(super) fn flush_if_many(&self, writer: MutexGuard<'_, Writer>) -> Result<(), StorageError> {
         let end = self.end_offset();
         if end.0 - self.recovery_point().0 < self.config.load().flush_messages {
@@ -123,8 +123,8 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the value for `recovery-point-offset-checkpoint`. This is the recovery point, minus one if the segment
-    /// with the last flushed record has unsynced indexes, so that recovery includes that segment and rebuilds them.
+    /// Returns the value for `recovery-point-offset-checkpoint`. This is normally the recovery point. It is one less if
+    /// the segment with the last flushed record has unsynced indexes, so that recovery rebuilds them.
     pub fn recovery_checkpoint(&self) -> Offset {
         let point = self.recovery_point();
         let last = point.plus(-1);

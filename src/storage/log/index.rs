@@ -12,7 +12,7 @@ use model::Offset;
 
 /// The number of buffered entries that triggers a write.
 const MAX_UNWRITTEN: usize = 128;
-/// Number of entries that are searched with one read instead of a binary search.
+/// Once a binary search has narrowed the range to this many entries, they are read at once and scanned.
 const SEARCH_BLOCK: usize = 512;
 
 /// An index entry, whose offset is stored relative to the segment's base offset.
@@ -110,7 +110,7 @@ impl<E: Entry> Index<E> {
         Ok(())
     }
 
-    /// Removes all entries, also from the file.
+    /// Removes all entries, both from memory and from the file.
     pub(super) fn reset(&mut self, path: &Path) -> io::Result<()> {
         *self = Self::empty(self.base);
         File::open_append_rw(path)?.set_len(0)

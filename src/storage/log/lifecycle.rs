@@ -46,7 +46,7 @@ impl Log {
         }
         let unsynced = Unsynced { files: true, ..writer.take_unsynced() };
         let dirty: Vec<_> = self.segments.read().iter().filter(|segment| segment.is_dirty()).cloned().collect();
-        // Includes the snapshots of rolls since the last flush.
+        // Also sync the producer snapshots that were taken at each roll since the last flush.
         let from = self.recovery_point().plus(-1);
         let snapshots: Vec<_> = writer.snapshots.between(from, end).collect();
         self.sync(&unsynced, &dirty, Offset::NONE, &snapshots)?;
@@ -77,7 +77,7 @@ impl Log {
         }
     }
 
-    /// Removes the files that were deleted `file.delete.delay.ms` ago; returns their number.
+    /// Removes the files that were renamed to `.deleted` at least `file.delete.delay.ms` ago; returns how many.
     pub fn remove_due_files(&self, now: Timestamp) -> Result<usize, StorageError> {
         let (due, partition_dir) = (self.writer.lock().deleted_files.take_due(now), &self.partition_dir);
         for name in &due {

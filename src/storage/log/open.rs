@@ -61,7 +61,8 @@ impl Log {
     /// Opens the log, with recovery after an unclean shutdown, or creates it.
     ///
     /// Recovery checks every batch from the recovery point on, truncates the log after the last valid one, and rebuilds
-    /// indexes, producer state and leader epochs. No complete record is lost (`LogLoader`).
+    /// indexes, producer state and leader epochs. All batches before the first invalid or missing one are kept
+    /// (`LogLoader`).
     ///
     /// # Errors
     /// [`OpenError::Metadata`] if the directory belongs to another topic, [`OpenError::Format`] for records of Kafka

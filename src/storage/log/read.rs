@@ -58,9 +58,10 @@ impl Slice {
 }
 
 impl Log {
-    /// Returns complete batches, from the one that contains `from` on, all below `upto`: the log end offset, the high
-    /// watermark or the last stable offset. Limited to `max_bytes`, but `min_one_batch` always allows the first batch.
-    /// In a gap left by compaction, the slice starts with the next batch. Empty if there are no records.
+    /// Returns complete batches, from the one that contains `from` on, all below `upto`. That bound is the log end
+    /// offset, the high watermark or the last stable offset. The size is limited to `max_bytes`, but `min_one_batch`
+    /// always allows the first batch. In a gap left by compaction, the slice starts with the next batch. Empty if there
+    /// are no records.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `from` is below the log start offset or above the log end offset;
@@ -72,8 +73,8 @@ impl Log {
         Ok(slice)
     }
 
-    /// Returns an error if `offset` is below the log start offset. Called after a read, which misses the segments that
-    /// retention deletes meanwhile.
+    /// Returns an error if `offset` is below the log start offset. Called after a read, because a read silently skips
+    /// any segment that retention deletes meanwhile.
     fn check_retained(&self, offset: Offset) -> Result<(), ReadError> {
         let start = self.start_offset();
         if offset < start { Err(ReadError::OutOfRange { offset, start, end: self.end_offset() }) } else { Ok(()) }
@@ -106,7 +107,7 @@ impl Log {
             if segment.base >= upto {
                 break;
             }
-            // The published size; concurrent appends may add more.
+            // For the active segment, use the size in `log_end`: a concurrent append may have grown the file.
             let size = if segment.base == log_end.base { log_end.size } else { segment.size() };
             let file = self.file_of(&segment, log_end.base)?;
             let Some(first) = segment.find(&file, from, size)? else {

@@ -102,7 +102,7 @@ impl LogLoader<'_> {
     }
 }
 
-/// Adds the batches from the end offset of `producers` up to `upto` to the producer state. Calls `at_base` for each
+/// Replays batches into `producers`, from its end offset up to `upto`. Calls `at_base` for each
 /// segment that is read from its start. Skips corrupt batches, and any batches that they make unreachable: corruption
 /// must not prevent the log from opening.
 pub(super) fn advance(
@@ -153,7 +153,7 @@ pub(super) fn advance(
     Ok(())
 }
 
-/// Adds a batch to the producer state, and the transaction that it aborts to the `.txnindex`.
+/// Adds a batch to the producer state. For an abort marker, also adds the transaction to the `.txnindex`.
 fn update_producers(producers: &mut Producers, segment: &Segment, batch: &Batch<'_>) -> io::Result<()> {
     match producers.append(&info(batch)?, batch.base_offset()) {
         Some(ended) if ended.aborted => segment.add_aborted(AbortedTxn {

@@ -68,9 +68,9 @@ pub(super) struct LogLoader<'a> {
     deleted_files: DeletedFiles,
     /// The end offset of the segment that was recovered last, if it has no offset gaps.
     pub(super) dense_end: Option<Offset>,
-    /// All records below are flushed, with their indexes.
+    /// All records below this offset are flushed, with their indexes.
     recovery_point: Offset,
-    /// False if the leader epochs cannot be read: then all segments are recovered.
+    /// False if `leader-epoch-checkpoint` is corrupt or may be incomplete. All segments are then recovered.
     trust_flushed: bool,
 }
 
@@ -152,7 +152,7 @@ impl<'a> LogLoader<'a> {
         Ok(self.epochs.clone())
     }
 
-    /// Returns all segments, each with whether its indexes are valid.
+    /// Returns all segments, each with a flag that is true if its indexes are valid.
     fn segments(&self, found: &[DirEntryInfo]) -> io::Result<Vec<(Arc<Segment>, bool)>> {
         let logs = found.iter().filter_map(|entry| match files::parse(&entry.name) {
             Some((base, LOG)) => Some((base, entry.len)),
@@ -245,8 +245,8 @@ impl<'a> LogLoader<'a> {
         Ok(segments)
     }
 
-    /// Lowers the recovery point, also on disk, before indexes below it are rebuilt. Otherwise the startup after a
-    /// power cut would trust half-written indexes.
+    /// Lowers the recovery point, in memory and on disk, before indexes below it are rebuilt. Otherwise the startup
+    /// after a power cut would trust half-written indexes.
     fn lower_recovery_point(&mut self, to: Offset) -> io::Result<()> {
         self.recovery_point = self.recovery_point.min(to);
         let Some((checkpoints, at)) = &self.options.checkpoints else { return Ok(()) };
@@ -258,7 +258,7 @@ impl<'a> LogLoader<'a> {
     /// boundary, only the offset gap reveals the loss.
     ///
     /// Compaction leaves gaps too, but compacted segments are synced before they are swapped in. So a gap below the
-    /// recovery point or the cleaner checkpoint is not data loss. Records below the log start offset are not needed.
+    /// recovery point or the cleaner checkpoint is not data loss. Nor is a gap below the log start offset.
     fn is_after_lost_records(&self, base: Offset) -> bool {
         let OpenOptions { recovery_point, log_start, cleaner_checkpoint, .. } = self.options;
         let safe = (*recovery_point).max(*log_start).max(cleaner_checkpoint.unwrap_or(Offset(0)));

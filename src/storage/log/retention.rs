@@ -123,8 +123,8 @@ impl Log {
         Ok(count)
     }
 
-    /// Deletes the files of a segment that is no longer in the list, and its producer snapshot. They are renamed first
-    /// and removed later.
+    /// Deletes the files of a segment that is no longer in the segment list, and its producer snapshot. They are
+    /// renamed first and removed later.
     pub(super) fn delete_segment(&self, writer: &mut Writer, segment: &Arc<Segment>, now: Timestamp) -> io::Result<()> {
         self.delete_segment_files(writer, segment, now)?;
         self.delete_snapshot(writer, segment.base, now)

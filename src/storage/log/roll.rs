@@ -18,8 +18,8 @@ impl Log {
         self.roll_at(&mut writer, next, now)
     }
 
-    /// Rolls if `bytes` more bytes, with offsets from `first` to `last` and timestamps up to `newest`, do not fit into
-    /// the active segment.
+    /// Rolls if the active segment is too full or too old for the next append. That append has size `bytes`, offsets
+    /// from `first` to `last`, and timestamps up to `newest`.
     pub(super) fn roll_if_needed(
         &self,
         writer: &mut Writer,
@@ -37,7 +37,7 @@ impl Log {
             _ => now.ms_since(active.created),
         };
         let is_old = size > 0 && waited > config.max_segment_ms().saturating_sub(writer.roll_jitter_ms);
-        // Both indexes store relative offsets in 31 bits.
+        // The offset and time indexes store relative offsets in 31 bits.
         let is_far = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_full = size > 0 && active.is_index_full(config.segment_index_bytes);
         if size + bytes > config.segment_bytes || is_old || is_full || is_far {

@@ -148,9 +148,9 @@ pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Re
 }
 
 /// Calls `visit` for each complete batch from `position` to `limit`, until `visit` returns `Break`. Returns the end
-/// position of the last visited batch, and the error of the next one, if it is invalid.
+/// position of the last batch for which `visit` returned `Continue`, and the error if the next batch is invalid.
 ///
-/// Checks only length and magic byte. The CRC is checked by `visit`.
+/// Checks the length and magic byte. Checking the CRC is up to `visit`, though a very large batch may fail it here.
 pub(super) fn batches(
     file: &File,
     mut position: u64,

@@ -57,7 +57,7 @@ impl Segment {
         Ok(segment)
     }
 
-    /// Like [`Segment::create`], with this suffix for all file names, such as `.cleaned`.
+    /// Like [`Segment::create`], but appends `file_suffix`, such as `.cleaned`, to all file names.
     pub(super) fn create_named(
         partition_dir: &Arc<PartitionDir>,
         base: Offset,
@@ -187,7 +187,7 @@ impl Segment {
         self.files.path(suffix)
     }
 
-    /// Replaces the suffix of all file names. Readers are not affected.
+    /// Replaces the temporary suffix of all file names, such as `.cleaned`. Readers are not affected.
     pub(super) fn rename(&self, file_suffix: &'static str) -> io::Result<()> {
         self.files.rename(file_suffix)
     }
@@ -210,7 +210,7 @@ impl Segment {
         }
     }
 
-    /// The timestamp of the first batch, which decides when the segment is rolled (`segment.ms`).
+    /// The largest timestamp of the first batch, which decides when the segment is rolled (`segment.ms`).
     pub(super) fn first_timestamp(&self) -> io::Result<Option<Timestamp>> {
         let known = self.first_timestamp.load(Ordering::Relaxed);
         if known != UNKNOWN {
@@ -243,7 +243,8 @@ impl Segment {
         self.files.modified()
     }
 
-    /// Adds an entry to both indexes, for the batch at `position`.
+    /// Adds the batch at `position` to the offset index. Also adds a time index entry if the largest timestamp has
+    /// grown.
     pub(super) fn add_to_indexes(&self, last_offset: Offset, position: u64) -> io::Result<()> {
         let mut offsets = self.offsets.write();
         offsets.push(OffsetEntry { last_offset, position });
@@ -267,7 +268,7 @@ impl Segment {
         )
     }
 
-    /// Returns whether an index of at most `max_bytes` bytes has no room for another entry.
+    /// Returns whether the offset index or the time index is full, given a limit of `max_bytes` each.
     pub(super) fn is_index_full(&self, max_bytes: u64) -> bool {
         // Reserve one time index slot for the final entry, which is added at the roll.
         self.offsets.read().len() as u64 >= max_bytes / 8 || self.times.read().len() as u64 + 1 >= max_bytes / 12
@@ -298,7 +299,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Syncs the records and aborted transactions. The other indexes of the active segment are rebuilt after a crash.
+    /// Syncs the records and aborted transactions. Skips the offset and time indexes, which recovery rebuilds for the
+    /// active segment.
     pub(super) fn sync_records(&self) -> io::Result<()> {
         self.file_uncached()?.sync_data()?;
         if self.has_txns.load(Ordering::Acquire) {
@@ -405,7 +407,7 @@ impl Segment {
 
     pub(super) fn add_aborted(&self, txn: AbortedTxn) -> io::Result<()> {
         txn_index::append(&self.path(TXN_INDEX), txn)?;
-        // Set the flag last: readers open the file as soon as they see it.
+        // Set the flag only now that the file exists: readers open the file whenever the flag is set.
         self.has_txns.store(true, Ordering::Release);
         Ok(())
     }

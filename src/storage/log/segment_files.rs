@@ -70,7 +70,7 @@ impl SegmentFiles {
         OF_SEGMENT.map(|suffix| format!("{}{file_suffix}", files::name(base, suffix)))
     }
 
-    /// Replaces the suffix of all files.
+    /// Replaces the temporary suffix of all file names, such as `.cleaned`, with `to`.
     pub(super) fn rename(&self, to: &'static str) -> io::Result<()> {
         let mut state = self.state.write();
         let State::Live(from) = *state else { return Err(io::ErrorKind::NotFound.into()) };

@@ -54,7 +54,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Renames the snapshot at `offset`, for removal at `due`.
+    /// Renames the snapshot at `offset` to `.deleted`, for removal at `due`.
     pub(super) fn delete_later(
         &mut self,
         partition_dir: &PartitionDir,
@@ -76,8 +76,8 @@ impl Snapshots {
         self.remove(partition_dir, |offset| stray.contains(&offset) && Some(offset) != kept)
     }
 
-    /// Loads the newest valid snapshot up to `upto`, and removes invalid ones. Without any snapshot, the state is empty
-    /// at `start`.
+    /// Loads the newest valid snapshot up to `upto`, and removes invalid ones. Without any snapshot, returns an empty
+    /// producer state that begins at `start`.
     pub(super) fn load(
         &mut self,
         partition_dir: &PartitionDir,

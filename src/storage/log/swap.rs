@@ -30,7 +30,7 @@ impl Log {
     /// Replaces `old`, a sequence of segments, by `new`, whose files are synced and end with `.cleaned`. Returns false
     /// if the compaction was aborted. Readers of the old segments continue.
     ///
-    /// A crash leaves the old segments, or a state from which the next start completes the swap (`LogLoader`). To
+    /// A crash leaves the old segments, or a state from which the next startup completes the swap (`LogLoader`). To
     /// guarantee this, all files of the new segments are renamed to `.swap`, last segment first, before any old segment
     /// is deleted.
     pub(super) fn replace_segments(
@@ -84,7 +84,7 @@ impl Log {
         Some(Offset(self.cleaner_checkpoint.load(Ordering::Acquire))).filter(|offset| offset.0 >= 0)
     }
 
-    /// Copies the cleaner checkpoint of `other`, of which this log is a copy.
+    /// Takes over the cleaner checkpoint of `other`, the log from which this one was copied.
     pub fn copy_cleaner_checkpoint(&self, other: &Self) {
         let _writer = self.writer.lock();
         self.cleaner_checkpoint.store(other.cleaner_checkpoint.load(Ordering::Acquire), Ordering::Release);

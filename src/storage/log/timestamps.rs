@@ -16,8 +16,8 @@ const MAX_BYTES: usize = 1 << 30;
 type TimestampAndOffset = Option<(Timestamp, Offset, LeaderEpoch)>;
 
 impl Log {
-    /// Returns the first record with a timestamp of at least `timestamp`; `None` if there is none. Decompresses only
-    /// its batch.
+    /// Returns the first record with a timestamp of at least `timestamp`; `None` if there is none. Skips batches with
+    /// older timestamps without decompressing them.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<TimestampAndOffset, ReadError> {
         self.retry_if_corrupt(|| self.find_timestamp(timestamp))
     }

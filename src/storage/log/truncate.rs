@@ -12,8 +12,8 @@ use super::{Log, LogEnd, StorageError, Writer};
 use crate::checkpoints::Limit;
 
 impl Log {
-    /// Removes all records from `offset` on, with the whole batch that contains it. Returns false if `offset` is at or
-    /// above the log end offset.
+    /// Removes all records from `offset` on, including the whole batch that contains `offset`. Returns false if
+    /// `offset` is at or above the log end offset.
     pub fn truncate_to(&self, offset: Offset, now: Timestamp) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -63,7 +63,8 @@ impl Log {
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);
         writer.next_offset = active.truncate(end)?.next_offset;
         *self.log_end.write() = LogEnd { end, base: active.base, size: active.size() };
-        // Lower it again: a concurrent `set_high_watermark` may have raised it up to the old log end offset.
+        // Lower the high watermark again: a concurrent `set_high_watermark` may have raised it up to the old log end
+        // offset.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);
         self.start.fetch_min(end.0, Ordering::AcqRel);
         writer.bytes_since_index = 0;

@@ -44,7 +44,7 @@ impl LogManager {
     pub fn clean_filthiest(&self, cleaner_config: CleanerConfig, now: Timestamp) -> Option<CleaningJob> {
         loop {
             let (at, Hosted { log, dir }, range) = self.filthiest(now)?;
-            // Another thread may have started this compaction; the log is no longer a candidate then.
+            // If another thread has just started to compact this log, choose again.
             let Some(cleaning) = log.begin_cleaning(range, cleaner_config, now) else { continue };
             tracing::debug!(partition = %at, from = %range.first_dirty, upto = %range.first_uncleanable, "compacting");
             return Some(CleaningJob { at, dir, cleaning, started: host::clock::monotonic(), has_failed: false });
@@ -111,8 +111,8 @@ impl LogManager {
         None
     }
 
-    /// Deletes old segments of compacted logs (`cleanup.policy=compact,delete`), and segments below the log start
-    /// offset.
+    /// Deletes the segments of compacted logs that are below the log start offset. Also applies the retention limits to
+    /// logs with `cleanup.policy=compact,delete`.
     pub fn delete_from_compacted(&self, now: Timestamp) {
         for (at, hosted) in self.compacted() {
             if let Err(error) = hosted.log.enforce_retention(now) {

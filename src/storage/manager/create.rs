@@ -1,4 +1,4 @@
-//! Creates logs, many at a time: in the assigned directory, or in the one with the fewest logs
+//! Creates logs in bulk. Each goes into its assigned directory, or else into the directory with the fewest logs
 //! (`LogManager.getOrCreateLog`).
 
 use std::collections::BTreeMap;
@@ -90,9 +90,9 @@ impl LogManager {
     /// results are in the same order.
     ///
     /// A new log is created in its preferred directory ([`LogManager::set_preferred_dir`]), else in the assigned one if
-    /// that is online, else in the one with the fewest logs, cordoned ones last. While a directory is offline, a log
-    /// assigned to an unknown directory is not created, since it may exist in the offline directory. If a directory
-    /// fails during the call, its new logs are placed again by the same rules.
+    /// that is online, else in the one with the fewest logs. That last rule avoids cordoned directories if it can.
+    /// While a directory is offline, a log assigned to an unknown directory is not created, since it may exist in the
+    /// offline directory. If a directory fails during the call, its new logs are placed again by the same rules.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
         let _lock = self.creation_or_deletion.lock();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
@@ -159,7 +159,7 @@ impl LogManager {
         }
     }
 
-    /// Returns the number of logs in each directory; skips the counting and returns 0 if there is only one directory.
+    /// Returns the number of logs in each directory. A single directory leaves no choice, so its count stays 0.
     fn counts(&self) -> Vec<usize> {
         let mut counts = vec![0; self.dirs.len()];
         if counts.len() > 1 {
@@ -177,7 +177,7 @@ impl LogManager {
         // The first hundred ids are reserved, for example for a lost directory.
         let assigned = spec.assigned.filter(|id| id.0.as_u128() >= 100);
         let assigned_dir = assigned.and_then(|id| self.dirs().find(|dir| dir.is_online() && dir.id() == id));
-        // The log may exist in the offline directory, unless the metadata has never assigned one.
+        // The log may exist in an offline directory, unless the metadata has never assigned it a directory.
         let may_exist = spec.assigned.is_some_and(|id| id != DirectoryId::UNASSIGNED_DIR);
         if assigned_dir.is_none() && may_exist && self.has_offline() {
             return None;
@@ -194,7 +194,7 @@ impl LogManager {
     /// Creates logs in parallel. Returns the specs whose directory failed, with their result indexes, for a retry in
     /// another directory.
     fn create_all(&self, jobs: Vec<Job>, results: &mut Results) -> Vec<(usize, LogSpec)> {
-        // The first log of each topic creates the `partition.metadata` that the others link to.
+        // The first log of each topic creates the `partition.metadata` that the other logs hard-link to.
         let mut first: ByTopic<PathBuf> = BTreeMap::new();
         let (mut ahead, mut others) = (Vec::new(), Vec::new());
         for job in jobs {
@@ -250,7 +250,7 @@ impl LogManager {
     /// [`Log::create`].
     ///
     /// Checkpoints that still contain a deleted log of the same name are rewritten first. Otherwise recovery after a
-    /// crash would truncate the new log, or empty it. One write covers all deleted logs.
+    /// crash would truncate the new log, or empty it. A single rewrite drops the entries of all deleted logs.
     pub(super) fn create_log(
         &self,
         dir: &Arc<LogDir>,

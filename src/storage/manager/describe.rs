@@ -34,8 +34,8 @@ pub struct LogInfo {
     pub id: TopicPartition,
     /// The size of all segments, in bytes.
     pub size: u64,
-    /// The lag of the log end offset behind the high watermark, or of a future log behind the current one; -1 if the
-    /// current one is missing.
+    /// For a current log, how far its end offset is behind the high watermark. For a future log, how far it is behind
+    /// the current log; -1 if the current log is missing or offline.
     pub offset_lag: i64,
     /// True for a future log.
     pub is_future: bool,

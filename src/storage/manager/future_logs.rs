@@ -55,7 +55,8 @@ impl LogManager {
     /// Creates the future log of a partition in `dir`. The current log is not compacted from then on.
     ///
     /// # Errors
-    /// Any log directory is offline (it may already contain a future log), there is no current log, or the disk failed.
+    /// One of the log directories is offline (it may already contain a future log), there is no current log, or the
+    /// disk failed.
     pub fn create_future_log(
         &self,
         at: &TopicPartition,
@@ -81,8 +82,8 @@ impl LogManager {
         Ok(log)
     }
 
-    /// Deletes the future log of a partition, if there is one, and allows compactions of the current log again. In an
-    /// offline directory, the files stay.
+    /// Deletes the future log of a partition, if there is one, and allows compactions of the current log again. If the
+    /// future log's directory is offline, its files stay on disk.
     pub fn discard_future_log(&self, at: &TopicPartition) {
         let _lock = self.creation_or_deletion.lock();
         self.discard_future_log_locked(at);
@@ -117,8 +118,8 @@ impl LogManager {
         self.deleted.lock().push(Deleted { path, log, dir, due });
     }
 
-    /// Replaces the current log of a partition by its future log, and deletes the current one. No append to either may
-    /// be running.
+    /// Replaces the current log of a partition with its future log, and deletes the replaced log. The caller must
+    /// ensure that neither log is being appended to.
     pub fn replace_current_with_future_log(&self, at: &TopicPartition) -> Result<Arc<Log>, ReplaceError> {
         let _lock = self.creation_or_deletion.lock();
         let current = self.logs.read().get(at).cloned().ok_or(ReplaceError::Gone)?;
@@ -132,8 +133,8 @@ impl LogManager {
             Err(error.into())
         };
         let (name, deleted) = (current.log.dir(), current.dir.path().join(names::deleted(at)));
-        // Each rename is synced before the next one, so that a power cut can only leave states that a process crash
-        // could.
+        // Each rename is synced before the next one, so that a power cut cannot keep the second rename and lose the
+        // first.
         if let Err(error) = current.log.rename_dir(deleted.clone()).and_then(|()| sync(&current.dir)) {
             return failed(&current, error);
         }

@@ -71,7 +71,7 @@ impl LogManager {
         self.write_stale_checkpoints();
         if retention {
             // Retention of compacted logs is the cleaner's task, since a compaction may be reading the segments. Future
-            // logs only follow the log start offset of the current log.
+            // logs only drop segments below the log start offset, which they copy from the current log.
             self.for_each_log(|log, is_future| match () {
                 () if is_future => log.delete_before_start(now).map(drop),
                 () if log.config().compact => Ok(()),
@@ -96,8 +96,8 @@ impl LogManager {
     }
 
     /// Syncs the sealed segments of all logs that have rolled (`flush-log`). Called periodically, from a separate
-    /// thread that may block for a long time. One thread syncs each directory, so that many rolls at once do not flood
-    /// the disk.
+    /// thread that may block for a long time. Each directory is synced by just one thread, so that many rolls at once
+    /// do not flood the disk.
     pub fn flush_sealed(&self) {
         let all = self.all_hosted().into_iter().chain(self.all_future_logs());
         let unflushed: Vec<_> = all.filter(|(_, hosted)| hosted.log.has_unflushed_segments()).collect();
@@ -120,8 +120,8 @@ impl LogManager {
         });
     }
 
-    /// Calls `work` for each log in an online directory, with true for future logs. A disk failure takes its log
-    /// directory offline.
+    /// Calls `work` for each log in an online directory; the second argument is true for future logs. A disk failure
+    /// takes the affected directory offline.
     fn for_each_log(&self, work: impl Fn(&crate::log::Log, bool) -> Result<(), StorageError>) {
         let (current, future_logs) = (self.all_hosted(), self.all_future_logs());
         let all = current.iter().map(|it| (it, false)).chain(future_logs.iter().map(|it| (it, true)));

@@ -1,4 +1,4 @@
-//! Deletes logs, and closes all of them at shutdown (`LogManager.asyncDelete`, `shutdown`).
+//! Log deletion, and the closing of all logs at shutdown (`LogManager.asyncDelete`, `shutdown`).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,11 +11,11 @@ use crate::dirs::{self, LogDir};
 use crate::log::{Log, OpenError, StorageError};
 
 impl LogManager {
-    /// Deletes the log of a partition, and its future log. Both are unavailable at once; their files are removed after
-    /// `log.segment.delete.delay.ms`. Returns false if there is no log.
+    /// Deletes the log of a partition, and its future log. Both become unavailable immediately; their files are removed
+    /// after `log.segment.delete.delay.ms`. Returns false if there is no log.
     pub fn delete(&self, at: &TopicPartition) -> Result<bool, CreateError> {
         let _lock = self.creation_or_deletion.lock();
-        // The preferred directory does not apply to a later topic of the same name.
+        // The preferred directory must not apply to a later topic of the same name.
         self.preferred_dirs.lock().remove(at);
         self.discard_future_log_locked(at);
         let Some(hosted) = self.logs.read().get(at).cloned() else { return Ok(self.delete_unopened(at)) };
@@ -70,7 +70,8 @@ impl LogManager {
         });
         for directory in &self.dirs {
             let dir = &directory.dir;
-            // The marker disables recovery. So it is only written if all logs and checkpoints are flushed.
+            // The marker makes the next startup skip recovery, so it is written only if all logs and checkpoints are
+            // flushed.
             let done = dir.is_online()
                 && directory.loaded.load(Ordering::Acquire)
                 && self.write_checkpoints(dir)
@@ -97,7 +98,7 @@ impl LogManager {
         checkpoints::ALL.into_iter().all(|name| self.write_checkpoint(dir, name).is_ok())
     }
 
-    /// Writes one checkpoint file of a directory, which goes offline if that fails.
+    /// Writes one checkpoint file of a directory. If the write fails, the directory goes offline.
     pub(super) fn write_checkpoint(&self, dir: &Arc<LogDir>, name: &'static str) -> Result<(), ()> {
         let Some(directory) = self.directory(dir) else { return Ok(()) };
         let offsets = |on_disk: &Offsets| -> Offsets {

@@ -29,7 +29,7 @@ pub struct LoadSummary {
     pub took_ms: u64,
 }
 
-/// Why the logs cannot be loaded, although the disks work.
+/// Why the logs cannot be loaded, for reasons other than a disk failure.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// A partition is in two directories, and the metadata names neither.
@@ -173,9 +173,9 @@ impl LogManager {
         jobs
     }
 
-    /// Decides which future logs continue to be copied. A future log without a current one becomes the current log:
-    /// either the replacement was interrupted, or it is the only copy left. It is not promoted if the current log is
-    /// corrupt or may be in an offline directory.
+    /// Decides which future logs resume copying. A future log without a current one becomes the current log:
+    /// either the replacement was interrupted, or the future log is the only copy left. It is not promoted if the
+    /// current log is corrupt or may be in an offline directory.
     fn resolve_future_logs(
         &self,
         logs: &mut BTreeMap<TopicPartition, Hosted>,
@@ -204,7 +204,7 @@ impl LogManager {
                 if hosted.dir.watch(synced).is_ok() {
                     tracing::info!(
                         partition = %at, dir = %hosted.dir.path().display(),
-                        "replaced the missing current log by the future log"
+                        "replaced the missing current log with the future log"
                     );
                     logs.insert(at, hosted);
                 }

@@ -113,7 +113,7 @@ fn lock_dir(path: &Path) -> Result<LockedDir, LogManagerError> {
     Ok(LockedDir { path: path.to_owned(), lock, meta })
 }
 
-/// Returns the cluster id of all directories; `None` if none is formatted.
+/// Returns the cluster id that all directories share; `None` if none is formatted.
 fn common_cluster_id<'a>(
     config: &LogManagerConfig,
     locked: impl Iterator<Item = &'a LockedDir>,

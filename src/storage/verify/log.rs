@@ -79,7 +79,8 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
                 false => drop(wrong_entry.get_or_insert((*offset, *of_entry))),
             }
         }
-        // Versions of Apache Kafka before 4 index the last batch of an append at the position of the first one.
+        // An entry's offset may belong to a later batch. Before version 4, Apache Kafka paired the last offset of an
+        // append with the position of the append's first batch.
         if let Some(entry) = expected.take_if(|(offset, _)| *offset <= batch.last_offset())
             && entry.0 != batch.last_offset()
         {
@@ -103,7 +104,7 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
         |(before, after): (&(Timestamp, Offset), &(Timestamp, Offset))| before.0 <= after.0 && before.1 <= after.1;
     let is_sorted = times.iter().zip(times.iter().skip(1)).all(in_order);
     if !is_sorted || times.iter().any(|(_, offset)| *offset < base || *offset >= at.next) {
-        problems.push(problem(&time_path, "its entries are not in order, or beyond the segment"));
+        problems.push(problem(&time_path, "its entries are out of order or point outside the segment"));
     }
     let txn_path = path.with_extension("txnindex");
     if let Err(error) = inspect::aborted_txns(&txn_path) {
@@ -130,7 +131,7 @@ fn other(entry: &DirEntryInfo, end: Offset) -> io::Result<Option<Problem>> {
         let producers = Producers::from_snapshot(&host::fs::read(path)?, offset, Timestamp(0), i64::MAX);
         return Ok(producers.err().map(|error| problem(path, error)));
     }
-    // A snapshot of the metadata.
+    // A KRaft metadata snapshot.
     if entry.name.ends_with(".checkpoint") {
         let mut invalid = None;
         let (end, error) = inspect::for_each_batch(path, |position, batch| {

@@ -62,7 +62,7 @@ fn checkpoints_beyond_the_end_are_reported() {
     let offsets = Offsets::from([(TopicPartition::new("orders", 0), Offset(51))]);
     checkpoints::write(dir.path(), checkpoints::HIGH_WATERMARK, &offsets).unwrap();
     let (check, found) = LogDirCheck::open(dir.path()).unwrap();
-    assert_eq!(found.len(), 1, "meta.properties is missing: {found:?}");
+    assert_eq!(found.len(), 1, "only the missing meta.properties should be reported: {found:?}");
     let found = check.check(&path).unwrap().problems;
     assert_eq!(found, [problem(&path, "replication-offset-checkpoint has the offset 51, but the log ends at 50")]);
 }

@@ -1,7 +1,7 @@
 //! The metrics in a PushTelemetry request: OTLP's `MetricsData` in Protobuf, optionally compressed.
 //!
 //! Messages are parsed in place, and values beyond the per-client series limit are dropped. A generic decoder would
-//! allocate every message first, which takes a hundred times the payload size if most messages are empty.
+//! allocate every message first, which needs a hundred times the payload size in memory if most messages are empty.
 
 use std::borrow::Cow;
 
@@ -59,7 +59,7 @@ pub(super) fn decode(push: Push<'_>) -> Option<Vec<DataPoint>> {
     Some(points)
 }
 
-/// Adds the values of a `Metric`.
+/// Appends the data points of a `Metric` to `points`.
 fn read_metric(metric: &[u8], points: &mut Vec<DataPoint>) -> Option<()> {
     let (mut name, mut gauge, mut sum) = (&[][..], None, None);
     for_each_field(metric, |field| {
@@ -172,7 +172,7 @@ fn for_each_message<'a>(message: &'a [u8], number: u64, mut visit: impl FnMut(&'
     })
 }
 
-/// Calls `visit` for each field of a message, with its number. Returns `None` if the message is malformed.
+/// Calls `visit` with the number and value of each field of a message. Returns `None` if the message is malformed.
 fn for_each_field<'a>(mut message: &'a [u8], mut visit: impl FnMut((u64, Value<'a>)) -> Option<()>) -> Option<()> {
     while !message.is_empty() {
         let key = varint(&mut message)?;

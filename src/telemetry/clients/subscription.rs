@@ -1,5 +1,4 @@
-//! Subscriptions to the metrics of clients (`ClientMetricsConfigs`), the configurations of resources of type
-//! CLIENT_METRICS.
+//! Client metrics subscriptions (`ClientMetricsConfigs`). Each is the configuration of one CLIENT_METRICS resource.
 
 use model::Uuid;
 use regex::Regex;

@@ -1,4 +1,4 @@
-//! Subscriptions, push intervals, and the metrics of a client on the page.
+//! Subscriptions, push intervals, and the export of client metrics to Prometheus.
 
 use super::*;
 
@@ -63,7 +63,7 @@ fn a_client_pushes_at_its_interval_and_its_metrics_are_reported() {
 
     let bytes = metrics();
     let push = push(&subscription, &bytes);
-    assert_eq!(telemetry.push(ID, info(), push, now.plus_ms(600)), Ok(()), "the first push may come sooner");
+    assert_eq!(telemetry.push(ID, info(), push, now.plus_ms(600)), Ok(()), "an early first push should be accepted");
     assert_eq!(telemetry.push(ID, info(), push, now.plus_ms(700)), Err(ErrorCode::ThrottlingQuotaExceeded));
     let later = now.plus_ms(1_700);
     assert_eq!(telemetry.push(ID, info(), push, later), Ok(()));
@@ -74,20 +74,20 @@ fn a_client_pushes_at_its_interval_and_its_metrics_are_reported() {
     assert!(text.contains(&format!("\norg_apache_kafka_producer_request_latency_avg{labels} 2.5\n")), "{text}");
     assert!(
         text.contains(&format!("\nclient_process_open_fds_total{labels} 20\n")),
-        "increments are summed up: {text}"
+        "deltas should be accumulated: {text}"
     );
 
     let mut page = Page::default();
     telemetry.write(&mut page, later.plus_ms(61_000));
-    assert_eq!(page.into_text(), "", "the client has been silent for a minute");
+    assert_eq!(page.into_text(), "", "the client should expire after an idle minute");
 }
 
 #[test]
-fn a_push_is_checked_as_by_apache_kafka() {
+fn a_push_is_validated_as_in_apache_kafka() {
     let telemetry = subscribed("client_id=other");
     let now = Timestamp(1_000_000);
     let subscription = telemetry.subscription(ID, info(), now).unwrap();
-    assert_eq!((subscription.interval_ms, subscription.metrics.len()), (300_000, 0), "nothing matches");
+    assert_eq!((subscription.interval_ms, subscription.metrics.len()), (300_000, 0), "no subscription should match");
     let good =
         Push { subscription_id: subscription.id, is_terminating: true, compression: 0, metrics: &[], max_bytes: 4 };
     let outcome = |change: fn(&mut Push<'_>)| {
@@ -103,11 +103,11 @@ fn a_push_is_checked_as_by_apache_kafka() {
     assert_eq!(outcome(|push| push.metrics = &[0xff; 4]), Some(ErrorCode::InvalidRecord));
     assert_eq!(telemetry.push(Uuid::ZERO, info(), good, now), Err(ErrorCode::InvalidRequest));
     assert_eq!(telemetry.push(ID, info(), good, now), Ok(()));
-    assert_eq!(telemetry.push(ID, info(), good, now), Err(ErrorCode::InvalidRequest), "the client has ended");
+    assert_eq!(telemetry.push(ID, info(), good, now), Err(ErrorCode::InvalidRequest), "no push should follow the last");
 }
 
 #[test]
-fn a_changed_subscription_is_announced_before_the_interval_is_over() {
+fn a_changed_subscription_can_be_fetched_before_the_interval_is_over() {
     let telemetry = subscribed("client_id=billing");
     let now = Timestamp(5);
     let first = telemetry.subscription(ID, info(), now).unwrap();
@@ -117,7 +117,7 @@ fn a_changed_subscription_is_announced_before_the_interval_is_over() {
 }
 
 #[test]
-fn a_client_may_have_only_so_many_series_and_labels() {
+fn the_series_and_labels_of_a_client_are_limited() {
     let telemetry = subscribed("client_id=billing");
     let subscription = telemetry.subscription(ID, info(), Timestamp(0)).unwrap();
     let names: Vec<String> = (0..17).map(|number| format!("label{number}")).collect();
@@ -136,7 +136,7 @@ fn a_client_may_have_only_so_many_series_and_labels() {
 }
 
 #[test]
-fn a_client_cannot_make_the_lines_of_the_page_long() {
+fn long_client_strings_are_truncated_or_dropped() {
     let telemetry = subscribed("client_id=x.*");
     let long = || "x".repeat(30_000);
     let info = ClientInfo { client_id: long(), software_name: long(), software_version: long(), ..info() };

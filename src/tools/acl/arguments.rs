@@ -1,4 +1,4 @@
-//! The options of `ottla acl`, which are those of `AclCommand`.
+//! The options of `ottla acl`, modelled on Kafka's `AclCommand`.
 
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, CLUSTER, PatternType, ResourceType, WILDCARD};
 
@@ -81,7 +81,7 @@ impl AddArgs {
     /// Returns the ACLs to add.
     ///
     /// # Errors
-    /// A principal or resource is missing, or the resource has no such operation.
+    /// A principal or resource is missing, or an operation does not apply to the resource type.
     pub fn acls(&self) -> Result<Vec<Acl>, String> {
         let principals = [
             (AclPermissionType::Allow, &self.allow_principal, &self.allow_host),
@@ -161,7 +161,7 @@ pub struct FilterArgs {
     #[command(flatten)]
     resources: ResourceArgs,
     /// Which ACLs a name selects: those for exactly this name (literal, prefixed, any), or all that apply to a resource
-    /// of this name (match). The default is `match` for lists, and `literal` for removals.
+    /// of this name (match). The default is `match` for `list`, and `literal` for `remove`.
     #[arg(long, value_name = "TYPE", value_parser = filter_pattern_type)]
     resource_pattern_type: Option<PatternType>,
     /// Only ACLs of this principal; may be repeated.
@@ -170,7 +170,7 @@ pub struct FilterArgs {
     /// Only ACLs for this operation.
     #[arg(long, value_parser = operation)]
     operation: Option<AclOperation>,
-    /// Only ACLs that allow, or that deny.
+    /// Only ACLs with this permission type: allow or deny.
     #[arg(long, value_parser = permission_type)]
     permission: Option<AclPermissionType>,
 }
@@ -229,7 +229,7 @@ fn permission_type(text: &str) -> Result<AclPermissionType, String> {
         .ok_or_else(|| "it must be allow or deny".to_owned())
 }
 
-/// Checks that a principal has a type.
+/// Checks that a principal has the form `TYPE:NAME`.
 ///
 /// # Errors
 /// The type or the name is missing.
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_consumer_gets_the_operations_on_topics_and_groups() {
+    fn the_consumer_option_grants_read_access_to_topics_and_groups() {
         let resources =
             ResourceArgs { topic: vec!["orders".into()], group: vec!["readers".into()], ..ResourceArgs::default() };
         let allow_principal = vec!["User:alice".to_owned()];
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_read_in_all_common_forms() {
+    fn operations_are_parsed_in_all_common_forms() {
         for text in ["IdempotentWrite", "IDEMPOTENT_WRITE", "idempotent-write"] {
             assert_eq!(operation(text), Ok(AclOperation::IdempotentWrite));
         }

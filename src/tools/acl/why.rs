@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn resources_have_a_type() {
+    fn a_resource_argument_must_include_its_type() {
         assert_eq!(resource("transactional-id:pay:1"), Ok((ResourceType::TransactionalId, "pay:1".to_owned())));
         assert_eq!(resource("cluster"), Ok((ResourceType::Cluster, CLUSTER.to_owned())));
         assert!(resource("orders").is_err());

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_are_those_of_kafkas_clients() {
+    fn kafka_client_properties_configure_the_channel() {
         let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=\
                      org.apache.kafka.common.security.scram.ScramLoginModule required username=\"alice\" password=\"a\";";
         let channel = read(login).unwrap();

@@ -1,4 +1,4 @@
-//! The leaders in recent Metadata responses, so that consecutive requests to leaders need only one lookup.
+//! Caches the partition leaders from Metadata responses, so that consecutive requests to leaders need only one lookup.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ mod tests {
     use crate::protocol::topic_name;
 
     #[test]
-    fn only_recent_leaders_are_fresh() {
+    fn an_entry_is_fresh_if_it_has_a_leader_and_has_not_expired() {
         let partitions = [(0, 7), (1, -1)].map(|(index, leader): (i32, i32)| {
             MetadataResponsePartition::default().with_partition_index(index).with_leader_id(leader.into())
         });

@@ -18,7 +18,7 @@ use crate::report::{Report, Table};
 pub enum Command {
     /// Lists the features with their levels.
     List,
-    /// Raises feature levels. Nodes of older versions cannot join the cluster afterwards.
+    /// Raises feature levels. Nodes that do not support the new levels cannot join the cluster afterwards.
     Upgrade(ChangeArgs),
     /// Lowers feature levels.
     Downgrade {
@@ -37,7 +37,7 @@ pub struct ChangeArgs {
     /// The metadata version, such as 4.1 or 4.1-IV0.
     #[arg(long, value_name = "VERSION", value_parser = metadata_version)]
     metadata: Option<MetadataVersion>,
-    /// The level of another feature; 0 disables it. May be repeated.
+    /// The level of a feature other than the metadata version; 0 disables it. May be repeated.
     #[arg(long, short, value_name = "NAME=LEVEL", value_parser = options::key_value)]
     feature: Vec<(String, String)>,
     /// Sets all features to their default levels in this Apache Kafka release, such as 4.1.
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_release_is_its_last_metadata_version() {
+    fn a_release_resolves_to_its_latest_metadata_version() {
         assert_eq!(metadata_version("4.1").unwrap().to_string(), "4.1-IV1");
         assert_eq!(metadata_version("4.1-IV0").unwrap().to_string(), "4.1-IV0");
         assert!(metadata_version("9.9").unwrap_err().contains("from 3.3-IV3 to 4.3-IV0"));

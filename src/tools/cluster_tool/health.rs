@@ -39,7 +39,7 @@ pub struct Health {
     pub problems: Vec<Problem>,
 }
 
-/// A voter is reported once it has not been caught up for this long, in milliseconds.
+/// How long a voter may lag behind the leader before it is reported, in milliseconds.
 const MAX_VOTER_LAG_MS: i64 = 10_000;
 
 pub async fn health(cluster: &mut Cluster, args: &HealthArgs) -> Result<Report, ToolError> {
@@ -70,7 +70,7 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     let active: Vec<i32> = active.iter().map(|broker| broker.broker_id.0).collect();
 
     let partitions = match is_quorum_down {
-        // Do not wait for the controller a second time.
+        // The quorum request has just failed, so avoid another request that needs the controller.
         true => state::read_metadata(cluster, None).await?,
         false => state::read_for_display(cluster, None).await?,
     };

@@ -33,15 +33,15 @@ struct Difference {
 pub struct ComparedConfig {
     /// The key.
     pub key: String,
-    /// The value. Missing if it is secret or null.
+    /// The value; `None` if it is secret or null.
     pub value: Option<String>,
-    /// The default. Missing if it is null or not known.
+    /// The default; `None` if it is null or not known.
     pub default: Option<String>,
     /// Kafka's name of the source, such as `DYNAMIC_TOPIC_CONFIG`.
     pub source: &'static str,
     /// True if the default applies.
     pub is_default: bool,
-    /// True if changing it requires editing `server.properties` and restarting.
+    /// True if changing the value requires editing `server.properties` and restarting.
     pub is_read_only: bool,
     /// True if the value is secret.
     pub is_sensitive: bool,

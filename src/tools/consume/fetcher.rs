@@ -55,7 +55,7 @@ struct Partition {
     next_offset: i64,
     /// The offset to stop at; `None` for no end.
     end_offset: Option<i64>,
-    /// The start of the current run of failed fetches.
+    /// When fetches began to fail. Cleared by a successful fetch.
     failing_since: Option<Instant>,
 }
 
@@ -144,7 +144,7 @@ impl Fetcher {
         }
         self.send().await?;
         let Some(event) = self.tasks.join_next().await else {
-            // No partition has a leader, or none that accepts connections.
+            // No partition has a leader, or no leader accepts connections.
             host::task::sleep(RETRY_INTERVAL).await;
             return Ok(Progress::Continues);
         };
@@ -290,7 +290,7 @@ impl Fetcher {
             for batch in Batches::new(&records) {
                 match batch {
                     Ok(batch) => partition.next_offset = batch.next_offset().0.max(start),
-                    // The last batch may be cut off.
+                    // The broker may truncate the last batch at the fetch size limit.
                     Err(BatchError::Truncated) => break,
                     Err(error) => return Err(damaged(&key, error)),
                 }

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_format_has_fields_and_escapes() {
+    fn placeholders_and_escapes_are_expanded() {
         let format = r"%t-%p@%o\t%T %k=%v [%h] 100%%\n".parse().unwrap();
         assert_eq!(written(&format, Some(b"k"), None), "orders-2@7\t9 k=null [a:1,b:null] 100%\n");
         assert!("%x".parse::<Format>().is_err());

@@ -37,7 +37,7 @@ pub struct GroupConsumer {
     /// The start position for partitions without a committed offset.
     from: Position,
     is_read_committed: bool,
-    /// The `Assignment::term` of the last assignment, which changes whenever the member is removed and rejoins.
+    /// The `Assignment::term` of the last assignment. The term increases whenever the coordinator removes the member.
     term: u32,
     /// The offset of the next record to print, for each partition that this member owns.
     positions: BTreeMap<TopicPartition, i64>,
@@ -62,8 +62,8 @@ impl GroupConsumer {
         }
     }
 
-    /// Prints records until `left` have been printed, stdout is closed, or a signal arrives. Then commits and leaves
-    /// the group. A second signal exits without waiting for either.
+    /// Runs until `left` records have been printed, stdout is closed, or a signal arrives. Then commits and leaves
+    /// the group. A second signal abandons these last two steps.
     ///
     /// # Errors
     /// The group or a partition cannot be read, or the last offsets cannot be committed.

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn positions_are_names_offsets_and_times() {
+    fn positions_are_parsed_from_names_offsets_and_times() {
         assert_eq!("earliest".parse(), Ok(Position::Earliest));
         assert_eq!("end".parse(), Ok(Position::Latest));
         assert_eq!("17".parse(), Ok(Position::Offset(17)));

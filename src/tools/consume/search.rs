@@ -15,7 +15,8 @@ use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::leaders::{self, TopicPartitions};
 
-/// The size of the first window of a filtered search, in offsets per partition.
+/// A search reads backwards, one window of offsets at a time. This is the size of the first window in each partition
+/// when searching by key or text.
 const FIRST_WINDOW: i64 = 10_000;
 
 /// The conditions and limits of a search.

@@ -27,7 +27,7 @@ pub struct GroupEvent {
     pub host: String,
 }
 
-/// Returns the latest events of a group, oldest first; none if Apache Kafka coordinates it.
+/// Returns the latest events of a group, oldest first; none if the coordinator is an Apache Kafka broker.
 ///
 /// # Errors
 /// The coordinator cannot be reached or has moved.

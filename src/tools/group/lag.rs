@@ -17,7 +17,7 @@ use crate::error::ToolError;
 use crate::leaders::{self, LATEST};
 use crate::protocol::string;
 
-/// The bytes to fetch from a partition of which only one record is needed: the default `batch.size` of producers.
+/// The fetch size per partition when only one record is needed. It equals the producer's default `batch.size`.
 const FIRST_RECORD_BYTES: i32 = 16 << 10;
 
 /// Returns each group's total lag in records, on `topic` or on all topics. Groups without committed offsets, or that
@@ -58,7 +58,7 @@ pub async fn lags(
 
 /// Returns for each partition the timestamp of the first record that a group has not committed yet, in milliseconds
 /// since the Unix epoch. Partitions without such a record are omitted. So are those that were not read before the
-/// timeout or the first error, such as a topic that the client may not read.
+/// timeout or the first error, such as an authorization failure.
 pub async fn first_unread_timestamps(
     cluster: Cluster,
     offsets: &[PartitionOffset],

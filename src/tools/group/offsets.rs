@@ -27,7 +27,7 @@ pub async fn committed(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<To
 /// Returns the committed offsets of partitions, after the transactions that may change them have ended (KIP-447).
 ///
 /// # Errors
-/// As for [`committed`], or a transaction does not end.
+/// As for [`committed`], or a transactional offset commit is still pending after the timeout.
 pub async fn stable(
     cluster: &mut Cluster,
     group: &str,
@@ -102,7 +102,7 @@ pub async fn commit(
         let first = response.topics.first().and_then(|topic| topic.partitions.first());
         let code = first.map_or(0, |partition| partition.error_code);
         // An unknown topic is normally retried, since it may be new. But a member has already read from the topic, so
-        // it must have been deleted: do not retry.
+        // the topic must have been deleted: do not retry.
         if is_member && code == ErrorCode::UnknownTopicOrPartition.code() { 0 } else { code }
     };
     let (id, epoch) = member.unwrap_or((StrBytes::default(), -1));

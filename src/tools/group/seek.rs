@@ -108,8 +108,8 @@ fn table(offsets: &[NewOffset]) -> String {
     table.to_string()
 }
 
-/// Reads the lines `TOPIC,PARTITION,OFFSET` of a file, or `GROUP,TOPIC,PARTITION,OFFSET` of this group. Kafka's tool exports
-/// both, with and without quotes.
+/// Reads a file of `TOPIC,PARTITION,OFFSET` or `GROUP,TOPIC,PARTITION,OFFSET` lines, skipping those of other groups.
+/// `kafka-consumer-groups` exports both formats, with or without quotes.
 fn read_file(file: &Path, group: &str) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
     let context = |reason: String| ToolError::Usage(format!("{}: {reason}", file.display()));
     let text = host::fs::read_to_string(file).map_err(|error| context(error.to_string()))?;
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_kafkas_tool_have_offsets_of_one_or_more_groups() {
+    fn exported_offsets_are_parsed_with_or_without_a_group_column() {
         let expected = BTreeMap::from([(TopicPartition::new("orders", 1), 7)]);
         assert_eq!(parse_lines("orders,1,7\n", "billing"), Ok(expected.clone()));
         let lines = "\"billing\",\"orders\",1,7\n\"other\",\"orders\",1,9\n";

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn transaction_markers_are_named() {
+    fn a_transaction_marker_is_described_by_its_type() {
         let marker = EndTransactionMarker { commit: false, coordinator_epoch: 0, timestamp: Timestamp(0) };
         let bytes = marker.batch(ProducerId(7), ProducerEpoch(0)).unwrap();
         let batch = Batch::first(&bytes).unwrap();

@@ -34,7 +34,7 @@ pub struct ExecuteArgs {
 
 /// The polling interval for reassignments in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The time for which failed polls are retried before the command fails. The moves continue.
+/// How long failed polls are retried before the command gives up. Giving up does not stop the moves.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 /// The time allowed for a metadata change to reach every broker.
 const METADATA_DELAY: Duration = Duration::from_secs(5);
@@ -181,7 +181,7 @@ pub async fn finish_throttle(cluster: &mut Cluster, plan: &[Move]) -> Result<(),
     if state::reassignments(cluster).await?.is_empty() {
         throttle::remove(cluster, Some(plan)).await
     } else {
-        eprintln!("other moves are in progress: `ottla partition move --wait` removes the throttle at their end");
+        eprintln!("other moves are in progress: `ottla partition move --wait` removes the throttle when they finish");
         Ok(())
     }
 }

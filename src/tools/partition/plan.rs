@@ -20,7 +20,7 @@ pub struct Move {
 }
 
 impl Move {
-    /// Plans these replicas for a partition.
+    /// Plans to move `partition` to the replicas in `to`.
     pub fn new(partition: &PartitionState, to: Vec<i32>) -> Self {
         Self {
             topic: partition.topic.clone(),
@@ -84,7 +84,7 @@ pub fn relocate(
     Ok(plan)
 }
 
-/// Plans replicas on `brokers` only, and spreads them and the preferred leaders evenly.
+/// Plans replicas on `brokers` only, and spreads both replicas and preferred leaders evenly.
 ///
 /// # Errors
 /// As for [`relocate`].
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_leaves_a_broker_is_planned_again() {
+    fn a_reassignment_in_progress_is_included_in_the_plan() {
         let mut partitions = topic(&[&[2, 1]]);
         (partitions[0].adding, partitions[0].removing) = (vec![2], vec![1]);
         let plan = relocate(&partitions, &partitions, &brokers(&[(2, "")]), &BTreeSet::from([1]), None).unwrap();

@@ -1,4 +1,4 @@
-//! The progress of moves, on stderr if it is a terminal.
+//! Shows the progress of moves on stderr, if stderr is a terminal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal as _, stderr};
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_replicas_are_compared_with_the_largest_present_one() {
+    fn progress_is_measured_against_the_largest_existing_replica() {
         let plan =
             [Move { topic: "orders".to_owned(), partition: 0, from: vec![1, 2], to: vec![1, 3, 4], ..Move::default() }];
         let sizes = [(1, 100), (2, 90), (3, 40)].map(|(id, size)| ((id, "orders".to_owned(), 0), size));

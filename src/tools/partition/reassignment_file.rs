@@ -62,7 +62,7 @@ impl ReassignmentFile {
                 return Err(format!("{topic}-{partition} is listed twice"));
             }
             if replicas.is_empty() || replicas.iter().collect::<BTreeSet<_>>().len() < replicas.len() {
-                return Err(format!("{topic}-{partition} has no replicas, or a broker twice"));
+                return Err(format!("{topic}-{partition} has no replicas, or lists a broker twice"));
             }
             if !log_dirs.is_empty() && log_dirs.len() != replicas.len() {
                 return Err(format!("{topic}-{partition}: log_dirs must have one entry per replica"));
@@ -91,7 +91,7 @@ impl ReassignmentFile {
         self.partitions.iter().flat_map(of).collect()
     }
 
-    /// Returns the plan from the current replicas to those in the file.
+    /// Returns a plan that moves each partition from its current replicas to those in the file.
     ///
     /// # Errors
     /// A partition does not exist.
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_are_rejected() {
+    fn duplicate_partitions_and_replicas_are_rejected() {
         let one = r#"{"topic":"a","partition":0,"replicas":[1,2],"log_dirs":["any","any"]}"#;
         assert_eq!(check(one), Ok(()));
         assert_eq!(check(&format!("{one},{one}")), Err("a-0 is listed twice".to_owned()));

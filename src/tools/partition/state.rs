@@ -61,7 +61,7 @@ impl PartitionState {
     }
 }
 
-/// Returns the partitions of these topics, or of all, sorted by name.
+/// Returns the partitions of `topics` (all topics if `None`), sorted by name.
 ///
 /// # Errors
 /// As for [`read_metadata`] and [`reassignments`].
@@ -71,8 +71,8 @@ pub async fn read(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Ve
     Ok(partitions)
 }
 
-/// Returns the partitions of these topics, or of all, sorted by name. Reassignments are left out if no controller
-/// responds, so the result must not be used to plan moves.
+/// Returns the partitions of `topics` (all topics if `None`), sorted by name. Reassignments are left out if no
+/// controller responds, so the result must not be used to plan moves.
 ///
 /// # Errors
 /// A topic does not exist, or the client may not describe it or the cluster.

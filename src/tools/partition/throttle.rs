@@ -15,7 +15,7 @@ use crate::protocol::joined;
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
-/// Throttles the replicas of a plan, and of earlier moves, to `rate` bytes per second on each broker.
+/// Throttles the replicas of a plan, and of moves already in progress, to `rate` bytes per second on each broker.
 ///
 /// # Errors
 /// The client may not alter configurations, or a broker does not respond.

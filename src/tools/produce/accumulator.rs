@@ -132,7 +132,7 @@ impl Accumulator {
         }
     }
 
-    /// Returns the total size of all batches. Open batches count with their uncompressed size.
+    /// Returns the total size of all batches. Open batches are counted at their uncompressed size.
     pub fn buffered(&self) -> usize {
         self.partitions.iter().map(Partition::buffered).sum()
     }

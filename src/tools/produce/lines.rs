@@ -14,7 +14,7 @@ pub struct LineReader {
     headers: Vec<(String, String)>,
     /// The start of a line whose end was not read yet.
     partial: Vec<u8>,
-    /// The number of complete lines.
+    /// The number of complete lines read so far.
     line: u64,
 }
 
@@ -42,7 +42,7 @@ impl LineReader {
     /// that has no line break.
     ///
     /// # Errors
-    /// A line has no separator. The records before it were visited.
+    /// A line lacks a required separator. `visit` has already been called for the earlier lines.
     pub fn read(&mut self, input: &[u8], mut visit: impl FnMut(NewRecord<'_>)) -> Result<(), String> {
         let mut rest = input;
         while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {

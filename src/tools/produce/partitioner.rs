@@ -30,7 +30,7 @@ fn murmur2(data: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    /// The values of Kafka's `UtilsTest`.
+    /// The expected values come from Kafka's `UtilsTest`.
     #[test]
     fn hashes_are_those_of_the_java_client() {
         let expected: [(&[u8], i32); 6] = [

@@ -26,10 +26,11 @@ const MAX_BUFFERED: usize = 64 << 20;
 const MAX_REQUEST: usize = 8 << 20;
 /// The time for which batches are retried before the command fails (`delivery.timeout.ms`).
 const DELIVERY_TIMEOUT_MS: u64 = 120_000;
-/// Time limit for the creation of the topic.
+/// How long to wait for the broker to auto-create the topic.
 const TOPIC_TIMEOUT_MS: u64 = 10_000;
 
-/// Reads records and sends them. One request is in flight to each leader, so the records of a partition stay in order.
+/// Reads records and sends them. At most one request per leader and one batch per partition are in flight, so the
+/// records of a partition stay in order.
 pub struct Sender {
     cluster: Cluster,
     topic: String,
@@ -61,10 +62,10 @@ enum Event {
 }
 
 impl Sender {
-    /// Finds the partitions of the topic. With acks=all the producer is idempotent.
+    /// Looks up the partition leaders and creates the sender. With acks=all, also gets a producer id for idempotence.
     ///
     /// # Errors
-    /// The topic does not exist and is not created, or the client may not write to it.
+    /// The topic does not exist and is not auto-created, or the client may not write to it.
     pub async fn start(
         mut cluster: Cluster,
         topic: &str,
@@ -142,7 +143,7 @@ impl Sender {
         invalid.map_or(Ok(self.written.into_values().collect()), Err)
     }
 
-    /// Adds the records of the input. The inner error reports an invalid line.
+    /// Parses `input` and adds its records to the accumulator. The inner error reports an invalid line.
     fn append(&mut self, lines: &mut LineReader, input: &[u8]) -> Result<Result<(), String>, ToolError> {
         let timestamp = now();
         let mut failed = Ok(());
@@ -285,7 +286,7 @@ fn leaders(topic: &MetadataResponseTopic) -> BTreeMap<i32, i32> {
     topic.partitions.iter().map(|partition| (partition.partition_index, partition.leader_id.0)).collect()
 }
 
-/// Returns the metadata of the topic. The broker may have to create it first.
+/// Returns the metadata of the topic. Waits if the broker has to auto-create the topic first.
 async fn find_topic(cluster: &mut Cluster, name: &str) -> Result<MetadataResponseTopic, ToolError> {
     let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);

@@ -7,7 +7,7 @@ use host::fs::File;
 
 use crate::error::ToolError;
 
-/// Bytes that are read at a time.
+/// The maximum number of bytes per read.
 const CHUNK: usize = 1 << 20;
 
 /// Stdin or a file.

@@ -28,7 +28,7 @@ const DEFAULT_CONFIG: i8 = 5;
 /// The options of `ottla topic describe`.
 #[derive(Debug, clap::Args)]
 pub struct DescribeArgs {
-    /// The names of the topics. The default is all topics, including internal ones only with `--problems`.
+    /// The names of the topics. The default is all non-internal topics, or all topics with `--problems`.
     #[arg(value_name = "TOPIC", add = completion::topics())]
     topics: Vec<String>,
     /// Shows only partitions without a leader, or with replicas that are not in sync.
@@ -161,7 +161,7 @@ fn ids(nodes: &[BrokerId]) -> Vec<i32> {
     nodes.iter().map(|node| node.0).collect()
 }
 
-/// Returns the configurations of topics that are not Kafka's defaults.
+/// Returns, for each topic, the configurations that do not come from Kafka's defaults.
 async fn configs(
     cluster: &mut Cluster,
     topics: &[MetadataResponseTopic],

@@ -40,7 +40,7 @@ pub struct TrimArgs {
     dry_run: bool,
 }
 
-/// The file of `--offset-json-file`.
+/// The contents of the file given with `--offset-json-file`.
 #[derive(Debug, Deserialize)]
 struct OffsetFile {
     partitions: Vec<PartitionOffset>,

@@ -86,7 +86,7 @@ pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, To
     Ok(changes.report("aborted"))
 }
 
-/// Requests a producer id for the transactional id: the coordinator then aborts the open transaction, and bumps the epoch.
+/// Sends InitProducerId, which makes the coordinator abort the open transaction and bump the producer epoch.
 pub async fn terminate(cluster: &mut Cluster, args: &TerminateArgs) -> Result<Report, ToolError> {
     let id = &args.transactional_id;
     list::describe_id(cluster, id).await?;

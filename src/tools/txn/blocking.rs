@@ -43,8 +43,8 @@ pub struct BlockingTransaction {
 }
 
 impl BlockingTransaction {
-    /// Returns true if no coordinator reports the transaction, and its last record is so old that it should have timed
-    /// out. A missing transactional id alone proves nothing, because ACLs may hide it.
+    /// Returns true if no coordinator reports the transaction, and its last record is so old that the transaction
+    /// should have timed out. A missing transactional id alone proves nothing, because ACLs may hide it.
     pub fn is_hanging(&self) -> bool {
         self.transactional_id.is_none() && self.producer.last_timestamp_ms < host::clock::now().0 - MIN_AGE_MS
     }

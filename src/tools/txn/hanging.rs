@@ -25,8 +25,8 @@ pub struct HangingArgs {
     max_transaction_timeout: i64,
 }
 
-/// Lists the open transactions that have no recent record, and whose coordinator does not list the partition as part of
-/// them.
+/// Lists the open transactions that are hanging on a partition: they have not written to it recently, and their
+/// coordinator does not list it among their partitions.
 pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, ToolError> {
     let selected: Vec<TopicPartition> = match args.partitions.as_slice() {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),

@@ -84,7 +84,7 @@ pub async fn list(cluster: &mut Cluster, args: &ListArgs) -> Result<Report, Tool
     Ok(Report::new(table.to_string(), &TransactionList { transactions }))
 }
 
-/// Returns the last transaction of each transactional id, sorted.
+/// Returns the last transaction of each transactional id, sorted by id.
 ///
 /// # Errors
 /// As for [`transactions`].

@@ -1,8 +1,8 @@
-//! A random cluster: producers with the same transactional ids, partitions with their producer state, a coordinator that
-//! moves, and a network that loses, repeats and reorders messages.
+//! A randomized cluster simulation: producers that share transactional ids, partitions with their producer state, a
+//! coordinator that fails over, and a network that loses, duplicates and reorders messages.
 //!
-//! Afterwards no transaction may be open or torn: its records are all committed or all aborted, in every partition, as
-//! acknowledged to its producer.
+//! At the end of a run, no transaction may be open or torn: each transaction's records must be all committed or all
+//! aborted, in every partition, as acknowledged to its producer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +37,7 @@ enum Message {
     Markers(MarkerRequest, i32),
 }
 
-/// The sender of a request to the coordinator, to which the response goes.
+/// The origin of a request to the coordinator. The response is sent back to this origin.
 #[derive(Clone, Debug)]
 enum From {
     Client(usize, Step),
@@ -149,7 +149,7 @@ impl World {
         self.clients.push(client);
     }
 
-    /// One step of the schedule.
+    /// Performs the action that the random `choice` selects.
     fn act(&mut self, choice: u16) {
         let (action, which) = (choice % 16, usize::from(choice / 16));
         match action {
@@ -239,7 +239,7 @@ impl World {
                 self.transactions[txn].requested = Some(client.commit);
                 Request::EndTxn(EndTxn { id, producer, commit: client.commit, version: TransactionVersion::V2 })
             }
-            (_, None) => unreachable!("initialized first"),
+            (_, None) => unreachable!("the client is past the Init step but has no producer id"),
         };
         self.network.push(Message::ToCoordinator(From::Client(at, client.step), request));
     }
@@ -284,7 +284,7 @@ impl World {
         match response {
             Response::InitProducerId(Ok(producer)) => self.begin(at, producer),
             Response::EndTxn(Ok(next)) => {
-                let Step::End(txn) = self.clients[at].step else { unreachable!("as sent") };
+                let Step::End(txn) = self.clients[at].step else { unreachable!("unexpected EndTxn response") };
                 self.transactions[txn].is_acknowledged = true;
                 self.begin(at, next);
             }
@@ -299,9 +299,12 @@ impl World {
         }
     }
 
-    /// Appends a record, after the partition was added to the transaction.
+    /// Handles a Produce request, first asking the coordinator to add the partition to the transaction if necessary.
+    /// `added` is the coordinator's response, once it has arrived.
     fn produce(&mut self, message: Message, added: Option<ErrorCode>) {
-        let Message::Produce { client, producer, sequence, partition, txn } = message else { unreachable!("as sent") };
+        let Message::Produce { client, producer, sequence, partition, txn } = message else {
+            unreachable!("the message is not a Produce request")
+        };
         let info = batch(producer, sequence, None);
         let replica = &mut self.partitions[partition as usize];
         let error = match (replica.producers.check(&info, AppendOrigin::Client, TransactionCheck::EpochOnly), added) {
@@ -390,16 +393,16 @@ impl World {
                 .iter()
                 .flat_map(|it| &it.records)
                 .filter(|it| it.1 == txn)
-                .map(|it| it.2.expect("every transaction has its marker"))
+                .map(|it| it.2.expect("every transaction should have a marker"))
                 .collect();
             assert!(outcomes.windows(2).all(|pair| pair[0] == pair[1]), "transaction {txn} is torn: {outcomes:?}");
             if let Some(true) = outcomes.first() {
-                assert_eq!(known.requested, Some(true), "transaction {txn} was never to be committed");
-                assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} is incomplete or repeated");
+                assert_eq!(known.requested, Some(true), "transaction {txn} should commit only on request");
+                assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} should have each record once");
             }
             if known.is_acknowledged {
                 assert!(outcomes.iter().all(|it| Some(*it) == known.requested), "transaction {txn}: {known:?}");
-                assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} lost or repeated a record");
+                assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} should have each record once");
             }
         }
     }

@@ -6,7 +6,7 @@ use model::{ErrorCode, ProducerIdAndEpoch};
 use super::kit::*;
 use crate::*;
 
-/// A coordinator that has loaded the record of `last`, which is not committed.
+/// Sends the request `last` to `first`, and returns a new coordinator that has loaded the still uncommitted record.
 fn take_over(mut first: Coordinator, last: Request) -> Shard<Transactions> {
     let high_watermark = first.shard.next_offset();
     let append = first.shard.on_event(first.now, Event::Request { to: Token(1), request: last }).append.unwrap();

@@ -1,4 +1,4 @@
-//! The bytes of `TransactionLog` in Apache Kafka 4.3.1.
+//! Compares encoded records with the bytes that `TransactionLog` writes in Apache Kafka 4.3.1.
 
 use bytes::BytesMut;
 use model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicPartition};
@@ -44,7 +44,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn records_have_kafkas_bytes() {
+fn records_are_encoded_as_in_kafka() {
     for (state, is_flexible, expected) in [
         (TransactionState::PrepareCommit, true, PREPARED),
         (TransactionState::Empty, true, EMPTY),

@@ -9,7 +9,7 @@ use crate::TransactionState::*;
 use crate::TransactionVersion::{V0, V2};
 use crate::*;
 
-/// Brings a coordinator into a state. Returns the producer that the coordinator expects next.
+/// Returns a coordinator whose transaction is in `state`, and the producer id and epoch that it expects next.
 fn in_state(state: TransactionState, version: TransactionVersion) -> (Coordinator, ProducerIdAndEpoch) {
     let mut coordinator = Coordinator::new(Settings { version, ..Settings::default() });
     let first = coordinator.init(None).unwrap();
@@ -28,7 +28,7 @@ fn in_state(state: TransactionState, version: TransactionVersion) -> (Coordinato
     (coordinator, next)
 }
 
-/// Returns a table of the responses to EndTxn in each state.
+/// Returns a table of the responses to EndTxn in each state. `epochs` are relative to the current producer epoch.
 fn end_txn(version: TransactionVersion, epochs: &[i16]) -> String {
     let mut table = String::new();
     for state in [Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort] {
@@ -47,7 +47,7 @@ fn end_txn(version: TransactionVersion, epochs: &[i16]) -> String {
 }
 
 #[test]
-fn end_txn_of_version_2_is_idempotent() {
+fn end_txn_is_idempotent_under_transaction_version_2() {
     expect![[r#"
         Empty          abort  -1: PRODUCER_FENCED
         Empty          abort  +0: epoch +1, PrepareAbort
@@ -78,7 +78,7 @@ fn end_txn_of_version_2_is_idempotent() {
 }
 
 #[test]
-fn end_txn_of_version_1_keeps_the_epoch() {
+fn end_txn_keeps_the_epoch_before_transaction_version_2() {
     expect![[r#"
         Empty          abort  +0: INVALID_TXN_STATE
         Empty          commit +0: INVALID_TXN_STATE
@@ -121,7 +121,7 @@ fn a_repeated_init_returns_the_same_epoch() {
     let third = coordinator.init(Some(second)).unwrap();
     assert_eq!(coordinator.init(Some(first)), Err(ErrorCode::ProducerFenced));
     assert_eq!(coordinator.init(None).unwrap().epoch.0, third.epoch.0 + 1);
-    assert_eq!(coordinator.init(Some(second)), Err(ErrorCode::ProducerFenced), "another producer was initialized");
+    assert_eq!(coordinator.init(Some(second)), Err(ErrorCode::ProducerFenced), "the old producer should be fenced");
 }
 
 #[test]
@@ -153,11 +153,11 @@ fn markers_are_written_until_every_partition_has_one() {
     coordinator.write_markers();
     assert_eq!(coordinator.state(), CompleteCommit);
     coordinator.event(Event::MarkersWritten(written));
-    assert_eq!(coordinator.state(), CompleteCommit, "a late result changes nothing");
+    assert_eq!(coordinator.state(), CompleteCommit, "a late result should change nothing");
 }
 
 #[test]
-fn a_new_coordinator_continues_where_the_old_one_ended() {
+fn a_new_coordinator_continues_where_the_old_one_left_off() {
     for state in [Ongoing, PrepareCommit, PrepareAbort] {
         let (old, _) = in_state(state, V2);
         let mut new = Coordinator::new(Settings::default());
@@ -182,7 +182,7 @@ fn the_last_epoch_is_followed_by_a_new_producer_id() {
         assert_eq!(coordinator.add(next, 0), ErrorCode::ConcurrentTransactions);
         assert_eq!(coordinator.end(next, false, V2), Err(ErrorCode::ConcurrentTransactions));
         coordinator.write_markers();
-        assert_eq!(coordinator.end(current, true, V2), Ok(next), "repeated");
+        assert_eq!(coordinator.end(current, true, V2), Ok(next), "a retry should get the same response");
         assert_eq!(coordinator.init(Some(next)).map(|it| it.id), Ok(next.id));
         current = coordinator.init(None).unwrap();
     }
@@ -190,7 +190,7 @@ fn the_last_epoch_is_followed_by_a_new_producer_id() {
 }
 
 #[test]
-fn a_rejected_append_fails_a_parked_end_txn_with_its_own_response() {
+fn a_rejected_append_fails_a_parked_end_txn_with_an_end_txn_response() {
     let (coordinator, producer) = in_state(Ongoing, V2);
     let mut machine = Transactions::new(Settings::default());
     machine.waiting.push((Token(0), Request::EndTxn(EndTxn { id: ID.into(), producer, commit: true, version: V2 })));
@@ -230,12 +230,12 @@ fn invalid_requests_are_rejected() {
     assert_eq!(coordinator.end(producer(7, 0), true, V2), Err(ErrorCode::InvalidProducerIdMapping));
     let Response::VerifyPartitions(results) = coordinator.send(Request::VerifyPartitions(partitions(current, 0)))
     else {
-        panic!("another response")
+        panic!("the response is not VerifyPartitions")
     };
     assert_eq!(results.into_values().collect::<Vec<_>>(), [ErrorCode::None]);
     let Response::VerifyPartitions(results) = coordinator.send(Request::VerifyPartitions(partitions(current, 1)))
     else {
-        panic!("another response")
+        panic!("the response is not VerifyPartitions")
     };
     assert_eq!(results.into_values().collect::<Vec<_>>(), [ErrorCode::TransactionAbortable]);
 }

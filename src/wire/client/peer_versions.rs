@@ -10,7 +10,7 @@ use model::ErrorCode;
 use super::{ClientRequest, InvalidResponse, encode_request};
 use crate::guard::Malformed;
 
-/// The version of the ApiVersions request. Every Apache Kafka supports it, and its response lists all APIs.
+/// The version of the ApiVersions request. Every Apache Kafka broker supports it, and the response lists all APIs.
 const API_VERSIONS: i16 = 0;
 
 /// The versions of each API that a peer supports. Send [`PeerVersions::request`], decode the response with
@@ -23,7 +23,7 @@ pub struct PeerVersions {
 
 /// No version of an API is supported by both sides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the peer supports no version of API {key} from {min} to {max}")]
+#[error("the peer supports none of versions {min} to {max} of API {key}")]
 pub struct NoCommonVersion {
     /// The API key.
     pub key: i16,
@@ -53,7 +53,7 @@ impl PeerVersions {
         }
         let error = frame.try_get_i16().map_err(|_| Malformed::Truncated)?;
         if error != ErrorCode::None.code() {
-            return Err(InvalidResponse::Content(format!("ApiVersions is rejected with error {error}")));
+            return Err(InvalidResponse::Content(format!("ApiVersions failed with error {error}")));
         }
         let mut ranges = BTreeMap::new();
         for _ in 0..frame.try_get_i32().map_err(|_| Malformed::Truncated)? {

@@ -1,4 +1,4 @@
-//! Compares the encoder with the codec, byte for byte, in every version.
+//! Compares the hand-written Fetch response encoder with the codec crate's, byte for byte, in every version.
 
 use kafka_protocol::messages::fetch_response as codec;
 use kafka_protocol::messages::{ApiKey, FetchResponse, ResponseHeader};
@@ -87,7 +87,7 @@ fn reference(version: i16) -> FetchResponse {
 }
 
 #[test]
-fn every_version_equals_the_bytes_of_the_codec() {
+fn every_version_is_encoded_exactly_as_by_the_codec() {
     for version in 4..=18 {
         let mut expected = BytesMut::new();
         expected.put_i32(0);
@@ -99,7 +99,7 @@ fn every_version_equals_the_bytes_of_the_codec() {
 
         let chunks = encode(&context(version), response());
         let slices = chunks.iter().filter(|chunk| matches!(chunk, Chunk::Slice(_))).count();
-        assert_eq!(slices, 1, "records are not copied");
+        assert_eq!(slices, 1, "the records should be sent as a slice, not copied");
         let bytes: Vec<u8> = chunks
             .iter()
             .flat_map(|chunk| match chunk {

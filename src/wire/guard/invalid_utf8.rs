@@ -1,5 +1,5 @@
-//! Replaces text that is not valid UTF-8 in a request as Java does: each malformed sequence becomes U+FFFD. The codec
-//! rejects such text, and clients send it (a bitmap as commit metadata, names in another encoding).
+//! Replaces invalid UTF-8 in a request's strings, as Java does: each malformed sequence becomes U+FFFD. The codec
+//! rejects such strings, but clients do send them (a bitmap as offset commit metadata, or names in another encoding).
 
 use crate::text;
 
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn invalid_utf8_becomes_the_replacement_character() {
-        // FindCoordinator v0: a key alone.
+        // FindCoordinator v0: the key is the only field.
         assert_eq!(
             replace_invalid_utf8(&request_shapes::FindCoordinator, 0, b"\0\x03a\xffb").unwrap(),
             b"\0\x05a\xef\xbf\xbdb"

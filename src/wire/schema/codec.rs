@@ -1,6 +1,7 @@
-//! Connects declared messages to the traits of the codec crate, so that they are served and sent like its own.
+//! Implements the codec crate's traits for messages declared with `schema!`, so that these messages can be served and
+//! sent like the crate's own.
 
-/// Implements the codec crate's traits for a message; its headers have the given version.
+/// Implements the codec crate's traits for a message. `header` is the version of its request or response header.
 macro_rules! codec {
     ($message:ident, header $header:literal) => {
         impl ::kafka_protocol::protocol::Message for $message {

@@ -22,8 +22,8 @@ pub fn write<T: Value>(
     }
 }
 
-/// Encodes the tagged fields at the end of a structure, in the order of their tags. Written in place: most structures
-/// have none or one.
+/// Encodes the tagged fields at the end of a structure, in the order of their tags. They are written straight to the
+/// output and sorted afterwards if necessary, since most structures have at most one.
 pub struct TagsWriter<'a> {
     out: &'a mut BytesMut,
     encoding: Encoding,
@@ -35,7 +35,7 @@ pub struct TagsWriter<'a> {
 }
 
 impl<'a> TagsWriter<'a> {
-    /// Starts without tagged fields.
+    /// Starts an empty list of tagged fields at the end of `out`.
     pub fn new(out: &'a mut BytesMut, encoding: Encoding) -> Self {
         let start = out.len();
         if encoding.flexible {
@@ -104,7 +104,7 @@ impl<'a> TagsWriter<'a> {
     }
 }
 
-/// Writes a varint into one reserved byte; moves the bytes after it if it needs more.
+/// Writes a varint into one reserved byte. If the varint is longer, shifts the following bytes to make room.
 fn put_varint_at(out: &mut BytesMut, position: usize, value: u32) {
     if let (Ok(byte @ ..0x80), Some(place)) = (u8::try_from(value), out.get_mut(position)) {
         *place = byte;

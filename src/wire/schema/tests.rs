@@ -1,4 +1,4 @@
-//! Tests the encoding of a small message that uses every feature.
+//! Tests the encoding of a small message that uses every feature of `schema!`.
 
 use super::{Bytes, BytesMut, DecodeError, EncodeError, Message};
 use crate::schema;
@@ -72,11 +72,11 @@ fn tagged_fields_are_sorted_and_may_be_long() {
     let long = Tagged { third: "c".repeat(126), first: Some("a".repeat(127)), ..Default::default() };
     let text = |text: &str| text.repeat(126).into_bytes();
     let expected = [&[2, 1, 0x81, 1, 0x80, 1, b'a'][..], &text("a"), &[3, 127, 127], &text("c")].concat();
-    assert_eq!(written(&long), expected, "the first takes 129 bytes, the second 127");
+    assert_eq!(written(&long), expected, "tag 1 should take 129 bytes, and tag 3 should take 127");
 }
 
 #[test]
-fn encoded_messages_are_decoded() {
+fn messages_round_trip_in_every_version() {
     for version in 0..=3 {
         let mut sample = Sample { id: 9, name: Some("é".into()), ..Default::default() };
         if version >= 1 {

@@ -56,7 +56,7 @@ impl Encoding {
 
 /// The type of a field.
 pub trait Value: Sized + Clone + Debug + PartialEq {
-    /// Kafka's name of the type.
+    /// The corresponding type in Kafka's schemas.
     const KIND: Kind;
     /// True if it can be null.
     const NULLABLE: bool = false;
@@ -193,7 +193,7 @@ impl<T: Value> Nullable for Vec<T> {
     }
 }
 
-/// Writes the length of an array or of bytes. Null is -1; compact lengths are one higher, and null is 0.
+/// Writes the length of an array or of bytes. Null has length -1. Flexible versions write the length plus one.
 pub(super) fn write_length(
     out: &mut BytesMut,
     flexible: bool,

@@ -32,7 +32,7 @@ impl GroupHistory {
         let mut inner = self.lock();
         for partition in partitions {
             let owner = inner.owners.entry((generation, *partition)).or_insert_with(|| member.to_owned());
-            ensure!(owner == member, "partition {partition} is {owner}'s and {member}'s in generation {generation}");
+            ensure!(owner == member, "{owner} and {member} both own partition {partition} in generation {generation}");
         }
         Ok(())
     }

@@ -116,7 +116,12 @@ impl<'a> Member<'a> {
         let joined = self.connection()?.call(9, &request).context("joining")?;
         match joined.error_code {
             0 => {
-                ensure!(joined.generation_id >= self.generation, "{} after {}", joined.generation_id, self.generation);
+                ensure!(
+                    joined.generation_id >= self.generation,
+                    "the generation went back to {} from {}",
+                    joined.generation_id,
+                    self.generation
+                );
                 self.generation = joined.generation_id;
                 self.id = joined.member_id.to_string();
                 return Ok(Some(joined));
@@ -157,7 +162,7 @@ impl<'a> Member<'a> {
         Ok(Some(owned))
     }
 
-    /// Commits offsets and sends heartbeats until a rebalance, a failure or the end.
+    /// Commits offsets and sends heartbeats until the member must rejoin or `over` is set.
     fn commit_and_heartbeat(&mut self, owned: &[i32], no_failures: &AtomicBool, over: &AtomicBool) -> Result<()> {
         let before = self.history.committed();
         let Some(mut offsets) = self.fetch(owned)? else { return Ok(()) };
@@ -189,7 +194,7 @@ impl<'a> Member<'a> {
         Ok(())
     }
 
-    /// Causes a random failure. Returns true if the member must join again.
+    /// Occasionally injects a random failure. Returns true if the member must join again.
     fn fail_at_random(&mut self) -> Result<bool> {
         match self.rng.below(60) {
             0 => self.leave()?,

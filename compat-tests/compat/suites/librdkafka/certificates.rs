@@ -1,5 +1,6 @@
-//! librdkafka's test 0097 of clients with trusted and untrusted certificates, in all formats. It needs a listener that
-//! demands a certificate. With TLS 1.3 it fails against Apache Kafka too, because the alert comes after the handshake.
+//! librdkafka's test 0097, in which clients use trusted and untrusted certificates in all formats. It needs a listener
+//! that requires a client certificate. With TLS 1.3 it fails against Apache Kafka too, because the alert that rejects a
+//! certificate arrives after the handshake.
 
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
@@ -17,8 +18,8 @@ use crate::kit::{Layout, Stopwatch, jars};
 use crate::pause;
 
 const TEST: &str = "0097_ssl_verify";
-/// librdkafka reports a different error than the test expects if the server's certificate arrives before its first
-/// read, as it may on a busy machine. So the handshakes with the bootstrap server are delayed.
+/// librdkafka reports a different error than the test expects if the server's certificate arrives before the client's
+/// first read, as it may on a busy machine. So the handshakes with the bootstrap server are delayed.
 const HANDSHAKE_DELAY: Duration = Duration::from_millis(250);
 const OPENSSL: &[&str] = &[
     "req -x509 -newkey rsa:2048 -nodes -keyout ca-key.pem -out ca.pem -subj /CN=authority -days 30",

@@ -29,7 +29,7 @@ const OIDC: &Parts = &[("0126", "do_test_produce_consumer_with_OIDC", 19), ("012
 const OPENSSL: &[&str] =
     &["genrsa -out key.pem 2048", "pkcs8 -topk8 -in key.pem -out encrypted-key.pem -passout pass:secret"];
 
-/// Returns no check without `--all`: the tests wait for minutes until sessions and tokens expire.
+/// Returns the checks only with `--all`, because they spend minutes waiting for sessions and tokens to expire.
 pub fn entries(options: &Options) -> Vec<Entry> {
     let entries = [
         Entry::isolated("suite librdkafka logins with SCRAM", scram),
@@ -84,7 +84,7 @@ fn with_tokens(layout: Layout) -> Layout {
         .with("connections.max.reauth.ms", "20000")
 }
 
-/// Starts a cluster and runs the parts. `client` holds additional lines for the clients' configuration.
+/// Starts a cluster and runs the subtests. `client` holds additional lines for the clients' configuration.
 fn run_parts(
     harness: &Harness,
     name: &str,

@@ -16,9 +16,9 @@ use crate::pause;
 use crate::raw::transaction::{Transactional, Versions};
 use crate::raw::{Connection, admin};
 
-/// Response timeout, as short as that of the other clients: a paused node does not respond.
+/// Response timeout. It is short, so that the client soon gives up on a paused node.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Errors that are retried: leaders and coordinators that move or load, replicas that are missing, a previous
+/// Errors that are retried: leaders and coordinators that move or load, too few in-sync replicas, a previous
 /// transaction that is not complete, and offsets that are pending in an open transaction.
 const RETRIABLE: [i16; 16] = [3, 5, 6, 7, 8, 9, 13, 14, 15, 16, 19, 20, 51, 56, 74, 88];
 
@@ -54,7 +54,7 @@ impl<'a> Client<'a> {
     /// Sends a request until the response has no retriable error.
     ///
     /// # Errors
-    /// Time limit exceeded; the error has the last reason.
+    /// Time limit exceeded; the error says why the last attempt failed.
     pub fn call<R: Request>(
         &mut self,
         to: Receiver,
@@ -80,7 +80,7 @@ impl<'a> Client<'a> {
             is_retry = true;
             if since.left_of(LIMIT).is_none() {
                 let (api, id) = (R::KEY, &self.id);
-                return Err(why.context(format!("{id}: no success of API {api} at {to:?} within {LIMIT:?}")));
+                return Err(why.context(format!("{id}: API {api} did not succeed at {to:?} within {LIMIT:?}")));
             }
             pause::short();
         }
@@ -108,7 +108,7 @@ impl<'a> Client<'a> {
         Ok(Transactional::new(&self.id, reply.response.producer_id.0, reply.response.producer_epoch))
     }
 
-    /// Returns the committed offset of the group, once no transaction is open that may change it.
+    /// Returns the committed offset of the group, once no open transaction can change that offset.
     ///
     /// # Errors
     /// The coordinator rejects the request, or does not respond in time.

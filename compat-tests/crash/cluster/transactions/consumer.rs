@@ -25,7 +25,7 @@ const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];
 const CONTROL: i16 = 0x20;
 const TRANSACTIONAL: i16 = 0x10;
 
-/// Consumes until the test is over and nothing is left. Stops early on a fault.
+/// Consumes until the test is over and all records are read. Stops early on a fault.
 pub fn run(run: &TestRun, mut view: View) -> View {
     let mut metadata_client = MetadataClient::new(run, usize::try_from(view.partition).unwrap_or_default());
     let mut next = 0;

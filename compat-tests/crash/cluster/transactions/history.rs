@@ -18,7 +18,7 @@ pub enum Outcome {
 /// A transaction of one producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// Number of the producer: all instances with the same transactional id.
+    /// Number of the producer, shared by all instances with the same transactional id.
     pub producer: usize,
     /// Number of the transaction, which increases with each transaction of the producer.
     pub number: u64,
@@ -95,7 +95,7 @@ impl History {
         faults
     }
 
-    /// Verifies that all consumers of a partition with the same isolation level have read the same.
+    /// Verifies that all consumers of a partition with the same isolation level have read the same records.
     fn compare_views(&self, faults: &mut Vec<String>) {
         let mut first: BTreeMap<(i32, bool), &View> = BTreeMap::new();
         for view in &self.views {
@@ -104,7 +104,7 @@ impl History {
                 let same = other.records.iter().zip(&view.records).take_while(|(one, two)| one == two).count();
                 let (one, two) = (other.records.get(same), view.records.get(same));
                 let (name, level) = (view.name(), if view.is_committed { "committed" } else { "all" });
-                faults.push(format!("{name} has read {two:?}, and {} {one:?}, of {level} records", other.name()));
+                faults.push(format!("{name} has read {two:?}, but {} read {one:?} ({level} records)", other.name()));
             }
         }
     }
@@ -131,7 +131,7 @@ impl History {
                 Outcome::Committed if committed.is_empty() && !records.is_empty() => fault("is lost", &committed),
                 Outcome::Aborted if !committed.is_empty() => fault("is visible", &committed),
                 _ if !committed.is_empty() && committed != *records => fault("is torn", &committed),
-                _ if !committed.is_empty() && all != *records => fault("is incomplete without isolation", &all),
+                _ if !committed.is_empty() && all != *records => fault("is incomplete with read_uncommitted", &all),
                 _ => {}
             }
             if let Some((from, to)) = transaction.consumed.filter(|_| !committed.is_empty()) {
@@ -249,7 +249,11 @@ mod tests {
     #[test]
     fn a_valid_history_has_no_fault_whatever_became_of_an_unknown_transaction() {
         assert_eq!(valid().faults(), Vec::<String>::new());
-        assert_eq!(after(|view| view.records.retain(|(_, it)| !view.is_committed || *it < B2)), "", "it was aborted");
+        assert_eq!(
+            after(|view| view.records.retain(|(_, it)| !view.is_committed || *it < B2)),
+            "",
+            "aborting the unknown transaction should be valid"
+        );
     }
 
     #[test]
@@ -268,7 +272,7 @@ mod tests {
                 after(|view| view.records.retain(|(_, it)| !is(it, B2) || view.partition == 0)),
             ),
             (
-                "incomplete without isolation",
+                "incomplete with read_uncommitted",
                 after(|view| view.records.retain(|(_, it)| !is(it, A) || view.is_committed)),
             ),
             ("Aborted transaction 1 of producer 1 is visible", after(|view| view.is_committed = true)),
@@ -282,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_ends_and_consumers_that_differ_are_found() {
+    fn wrong_offsets_open_transactions_and_disagreeing_consumers_are_detected() {
         let after = |change: fn(&mut History)| {
             let mut history = valid();
             change(&mut history);

@@ -1,5 +1,5 @@
-//! The coordinator of a transaction is killed after its response to EndTxn, before a marker is written. Its successor
-//! has to write the marker.
+//! The coordinator of a transaction is killed after its response to EndTxn, before a marker is written. The new
+//! coordinator has to write the marker.
 
 use std::path::Path;
 
@@ -30,7 +30,7 @@ const SUCCESSOR: i32 = 2;
 const LEADER: i32 = 3;
 const OPTIONS: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };
 
-/// Runs four transactions: with the leader paused or killed meanwhile, and with both versions of transactions.
+/// Runs four transactions: for each transaction version, one with the partition leader paused and one with it killed.
 ///
 /// # Errors
 /// A transaction is not committed on all partitions, although the coordinator has responded.
@@ -85,7 +85,7 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_k
             pause::short();
         }
     }
-    // The partition leader stays down until the coordinator is dead, so only the successor can write its marker.
+    // The partition leader stays down until the coordinator is dead, so only the successor can write the marker.
     let reply = client.call(Receiver::TransactionCoordinator, versions.end, &instance.end(true), |it| it.error_code)?;
     nodes.kill(COORDINATOR)?;
     ensure!(reply.code == 0, "EndTxn returned error {}", reply.code);

@@ -28,7 +28,7 @@ enum Ending {
     Abort,
     /// The producer crashes before it has received the response to its commit.
     Crash,
-    /// A new instance starts, then the old one writes and commits.
+    /// A new instance starts, then the old one tries to write and commit.
     Zombie,
 }
 
@@ -43,7 +43,7 @@ impl Ending {
     }
 }
 
-/// All instances with one transactional id.
+/// A producer across its restarts: the successive instances that share one transactional id.
 pub struct Producer<'a> {
     number: usize,
     client: Client<'a>,
@@ -201,8 +201,8 @@ impl<'a> Producer<'a> {
         match code {
             0 => Ok(true),
             code if FENCED.contains(&code) => Ok(false),
-            // A coordinator that was paused verifies partitions before it notices that it has a successor. Clients that
-            // do not know TRANSACTION_ABORTABLE get INVALID_TXN_STATE.
+            // A coordinator that was paused may reject a partition verification based on stale state, before it notices
+            // that it has been replaced. Clients that do not know TRANSACTION_ABORTABLE get INVALID_TXN_STATE.
             48 if self.versions.adds => Ok(false),
             code => bail!("{}: {api} returned error {code} in {:?}", self.client.id, self.transactions.last()),
         }

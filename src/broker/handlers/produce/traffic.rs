@@ -1,4 +1,4 @@
-//! Counts what a request writes to a topic, for the list of its producers.
+//! Counts what a request writes to a topic, for the topic's list of producers.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Transactional Produce requests: verifies the partitions before anything is appended (KIP-890,
-//! `ReplicaManager.handleProduceAppend`).
+//! Transactional Produce requests: verifies that the partitions belong to the transaction before anything is appended
+//! (KIP-890, `ReplicaManager.handleProduceAppend`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::ProduceError;
 use crate::node::Node;
 use crate::txn_verification::TransactionalAppend;
 
-/// Initial backoff between attempts to add a partition. It doubles with each attempt.
+/// Initial backoff between attempts to add a partition to a transaction. It doubles with each attempt.
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 
 /// The results of the verification, by the indexes of topic and partition in the request. Only partitions with
@@ -33,10 +33,10 @@ impl VerifiedPartitions {
 impl Node {
     /// Verifies the partitions with transactional records.
     ///
-    /// If the coordinator is still completing the previous transaction, a leader that adds partitions retries for up to
-    /// `add.partitions.to.txn.retry.backoff.max.ms`: a client retry would take longer and resend all records.
-    /// Completion usually takes less than a millisecond, so the backoff starts below
-    /// `add.partitions.to.txn.retry.backoff.ms`.
+    /// From Produce v12 on, the leader also adds the partitions to the transaction. If the coordinator is still
+    /// completing the previous transaction, the leader retries for up to `add.partitions.to.txn.retry.backoff.max.ms`:
+    /// a client retry would take longer and resend all records. Completion usually takes less than a millisecond, so
+    /// the backoff starts below `add.partitions.to.txn.retry.backoff.ms`.
     ///
     /// # Errors
     /// INVALID_PRODUCER_ID_MAPPING if the records come from several producers.

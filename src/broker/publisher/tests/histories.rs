@@ -31,7 +31,7 @@ impl Random {
         ((z ^ (z >> 31)) % bound as u64) as usize
     }
 
-    /// Returns a random subset of three brokers, in random order.
+    /// Returns a random non-empty subset of brokers 1 to 3, in random order.
     fn replicas(&mut self) -> Vec<NodeId> {
         let mut all = vec![NodeId(1), NodeId(2), NodeId(3)];
         (0..=self.below(3)).map(|_| all.remove(self.below(all.len()))).collect()
@@ -144,9 +144,9 @@ fn replica_states(
     assert_eq!(
         names,
         node.logs.all().into_iter().map(|(at, _)| at).collect(),
-        "each partition has a log, and there are no other logs"
+        "each partition should have a log, and there should be no other logs"
     );
-    assert_eq!(names.len(), all.len(), "names of partitions are unique");
+    assert_eq!(names.len(), all.len(), "partition names should be unique");
     let states = all.into_iter().map(|partition| {
         let (log, key) = (partition.log(), (partition.topic_id, partition.id.partition));
         assert_eq!(image.topic(&partition.id.topic).map(|topic| topic.id), Some(key.0), "{}", partition.id);
@@ -178,7 +178,7 @@ fn begin_move(nodes: [&Arc<Node>; 2], at: &TopicPartition) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn skipped_images_lead_to_the_same_state_as_every_image() {
+async fn skipping_images_leads_to_the_same_state_as_applying_all() {
     let dirs: [_; 4] = std::array::from_fn(|_| tempfile::tempdir().unwrap());
     let path = |at: usize| dirs[at].path().display().to_string();
     let lag = ("replica.lag.time.max.ms", "600000");

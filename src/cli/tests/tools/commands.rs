@@ -1,4 +1,4 @@
-//! Special cases of single commands.
+//! Special cases of individual commands.
 
 use std::process::Command;
 
@@ -11,7 +11,7 @@ fn ottla(line: &str, variables: &[(&str, &str)]) -> Result<String, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_with_both_mechanisms_is_deleted() {
+async fn deleting_a_user_removes_both_scram_credentials() {
     let dir = tempfile::tempdir().unwrap();
     let running = super::start(dir.path(), &[]).await;
     let address = running.addresses()[0].to_string();
@@ -43,7 +43,7 @@ async fn kafka_topics_reports_the_error_of_a_topic() {
 }
 
 #[test]
-fn a_container_applies_the_options_before_the_command() {
+fn options_that_precede_the_container_command_are_applied() {
     let line = "--override num.partitions=7 --console container --print";
     let printed = ottla(line, &[("KAFKA_NUM_PARTITIONS", "2")]).unwrap();
     assert!(printed.contains("num.partitions=7\n"), "{printed}");

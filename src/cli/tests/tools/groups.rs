@@ -26,7 +26,7 @@ struct Member {
 }
 
 impl Member {
-    /// Returns the values that it has printed.
+    /// Returns the values that the member has printed.
     fn printed(&self) -> Vec<u32> {
         fs::read_to_string(&self.output).unwrap().lines().map(|line| line.parse().unwrap()).collect()
     }
@@ -52,7 +52,7 @@ impl Test {
         Member { process, output }
     }
 
-    /// Writes these values to all partitions in turn.
+    /// Produces `values`, spread round-robin over the partitions.
     fn produce(&self, values: Range<u32>) {
         for partition in 0..4 {
             let mut command = self.ottla(&format!("produce orders --partition {partition}"));
@@ -63,7 +63,7 @@ impl Test {
         }
     }
 
-    /// Waits until the members have these numbers of partitions.
+    /// Waits until the members' partition counts, in ascending order, equal `expected`.
     async fn wait_for_shares(&self, expected: &[usize]) {
         let options = Options { bootstrap_server: vec![self.address.clone()], command_config: None, json: false };
         let mut cluster = Cluster::connect(&options).await.unwrap();
@@ -81,12 +81,12 @@ impl Test {
 async fn wait(state: &str, mut is_reached: impl AsyncFnMut() -> bool) {
     let since = host::clock::monotonic();
     while !is_reached().await {
-        assert!(since.elapsed_ms() < TIMEOUT_MS, "no {state}");
+        assert!(since.elapsed_ms() < TIMEOUT_MS, "timed out waiting for {state}");
         host::task::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Waits until the members have printed this number of values together, and returns them, sorted.
+/// Waits until the members have printed at least `count` values in total, and returns them, sorted.
 async fn printed(members: &[&Member], count: usize) -> Vec<u32> {
     let all = || members.iter().flat_map(|member| member.printed()).collect::<Vec<u32>>();
     wait("records", async || all().len() >= count).await;
@@ -99,7 +99,7 @@ fn values(range: Range<u32>) -> Vec<u32> {
     range.collect()
 }
 
-/// Starts a node that removes members after this time without heartbeats.
+/// Starts a node that removes members after `session_timeout_ms` without heartbeats.
 async fn start(session_timeout_ms: &str) -> (Test, broker::Running) {
     let dir = tempfile::tempdir().unwrap();
     let settings = [
@@ -139,7 +139,7 @@ async fn members_share_the_partitions_and_each_record_is_printed_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restarted_group_continues_where_it_ended() {
+async fn a_restarted_group_resumes_from_its_committed_offsets() {
     let (test, running) = start("45000").await;
     test.produce(0..100);
     let mut printed = Vec::new();

@@ -1,4 +1,4 @@
-//! The output of every command with `--json` is valid for its schema in `docs/json-schemas.json`.
+//! The output of every command with `--json` conforms to its schema in `docs/json-schemas.json`.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
@@ -118,10 +118,10 @@ impl Tools {
         let output = self.ottla(line);
         let printed = String::from_utf8(output.stdout).unwrap();
         let objects: Vec<Value> = printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        assert!(!objects.is_empty(), "`{line}` prints nothing: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(!objects.is_empty(), "`{line}` should print JSON: {}", String::from_utf8_lossy(&output.stderr));
         for object in &objects {
             let errors: Vec<String> = validator.iter_errors(object).map(|error| error.to_string()).collect();
-            assert!(errors.is_empty(), "`{line}` prints {object}: {errors:?}");
+            assert!(errors.is_empty(), "`{line}` should match its schema, but printed {object}: {errors:?}");
         }
         self.valid.insert(command);
         objects
@@ -130,8 +130,8 @@ impl Tools {
     fn check_error(&self, line: &str, code: &str) {
         let output = self.ottla(line);
         let error: Value = serde_json::from_slice(&output.stdout).unwrap();
-        assert!(self.validator(&self.schemas["error"]).is_valid(&error), "`{line}` prints {error}");
-        assert_eq!(error["error"]["code"], code, "`{line}` prints {error}");
+        assert!(self.validator(&self.schemas["error"]).is_valid(&error), "`{line}` should match the schema: {error}");
+        assert_eq!(error["error"]["code"], code, "`{line}` should print the expected error code: {error}");
         assert_eq!(output.status.code(), Some(if code == "INVALID_USAGE" { 2 } else { 1 }), "`{line}`");
     }
 
@@ -195,7 +195,7 @@ async fn begin_transaction(options: &Options) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_command_prints_what_its_schema_says() {
+async fn the_output_of_every_command_matches_its_schema() {
     let dir = tempfile::tempdir().unwrap();
     let client = |password: &str| {
         let login = LOGIN.replace("\"n\"", &format!("\"{password}\""));
@@ -252,5 +252,5 @@ async fn every_command_prints_what_its_schema_says() {
     }
     let missing: Vec<&String> =
         tools.schemas["commands"].as_object().unwrap().keys().filter(|it| !tools.valid.contains(*it)).collect();
-    assert!(missing.is_empty(), "not tested: {missing:?}");
+    assert!(missing.is_empty(), "every command should be tested; missing: {missing:?}");
 }

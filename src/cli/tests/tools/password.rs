@@ -41,7 +41,7 @@ impl Terminal {
                 String::from_utf8_lossy(&bytes[..length]).into_owned()
             });
             let read = host::task::timeout(Duration::from_secs(60), read).await;
-            self.shown += &read.unwrap_or_else(|_| panic!("no {text:?} after {:?}", self.shown)).unwrap();
+            self.shown += &read.unwrap_or_else(|_| panic!("{text:?} never appeared in {:?}", self.shown)).unwrap();
         }
     }
 

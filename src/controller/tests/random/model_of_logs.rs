@@ -43,7 +43,7 @@ impl Model {
                 let entered = new.isr.iter().filter(|id| up_to_date.contains(id) && !old.isr.contains(id));
                 assert!(
                     entered.clone().all(|id| after.is_active(*id)),
-                    "replicas that join the ISR are active: {new:?}"
+                    "replicas that join the ISR should be active: {new:?}"
                 );
                 let name = after.topic_by_id(at.0).unwrap().name.to_string();
                 let unclean = cause.is_unclean || after.topic_config(&name, UNCLEAN) == Some("true");
@@ -93,11 +93,14 @@ impl Model {
         let is_clean = [&*old.isr, &*old.elr, up_to_date].concat().contains(&new.leader);
         let last_leader = old.last_known_elr == [new.leader] && new.elr.is_empty();
         if is_clean && !new.recovering {
-            assert!(holders.contains(&new.leader), "a clean election loses nothing: {holders:?} {old:?} {new:?}");
+            assert!(holders.contains(&new.leader), "a clean election should lose nothing: {holders:?} {old:?} {new:?}");
             return;
         }
-        assert!(unclean_allowed || last_leader || old.recovering, "an unclean leader is allowed: {old:?} {new:?}");
-        assert!(new.recovering || is_cancel, "an unclean leader recovers: {old:?} {new:?}");
+        assert!(
+            unclean_allowed || last_leader || old.recovering,
+            "an unclean election should happen only where allowed: {old:?} {new:?}"
+        );
+        assert!(new.recovering || is_cancel, "an uncleanly elected leader should be recovering: {old:?} {new:?}");
         *holders = BTreeSet::from([new.leader]);
     }
 }

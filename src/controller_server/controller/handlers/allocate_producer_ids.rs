@@ -1,4 +1,4 @@
-//! AllocateProducerIds 0: allocates a block of producer ids to a broker (KIP-730).
+//! AllocateProducerIds v0: allocates a block of producer ids to a broker (KIP-730).
 
 use controller::{AllocateProducerIds, Event, Reply};
 use kafka_protocol::messages::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};

@@ -1,4 +1,4 @@
-//! AlterClientQuotas 0 to 1: sets and removes quotas of users, client ids and IP addresses (KIP-546).
+//! AlterClientQuotas v0 to v1: sets and removes quotas of users, client ids and IP addresses (KIP-546).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

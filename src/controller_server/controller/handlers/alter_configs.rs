@@ -1,4 +1,4 @@
-//! AlterConfigs 0 to 2 and IncrementalAlterConfigs 0 to 1 (KIP-133, KIP-339).
+//! AlterConfigs v0 to v2 and IncrementalAlterConfigs v0 to v1 (KIP-133, KIP-339).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! AlterPartition 2 and 3: partition leaders change their ISR (KIP-497, KIP-903).
+//! AlterPartition v2 and v3: partition leaders change their ISR (KIP-497, KIP-903).
 
 use controller::{AlterPartition, AlterPartitionResult, Event, NewIsr, Reply};
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData as RequestedPartition};
@@ -51,7 +51,7 @@ fn new_isr(topic_id: TopicId, partition: RequestedPartition) -> NewIsr {
     }
 }
 
-/// Groups the results by topic. They come in the order of the request, in which a topic's partitions are together.
+/// Groups the results by topic. The results are in request order, so the partitions of a topic are consecutive.
 fn by_topic(altered: Vec<AlterPartitionResult>) -> Vec<TopicData> {
     let mut topics: Vec<TopicData> = Vec::new();
     for altered_partition in altered {

@@ -1,4 +1,4 @@
-//! AlterPartitionReassignments 0 and 1: moves partitions to other brokers, or cancels such moves (KIP-455, KIP-860).
+//! AlterPartitionReassignments v0 and v1: moves partitions to other brokers, or cancels such moves (KIP-455, KIP-860).
 
 use controller::{AlterReassignments, ApiError, Event, ReassignedPartition, Reply};
 use kafka_protocol::messages::alter_partition_reassignments_response::{

@@ -1,4 +1,4 @@
-//! AlterUserScramCredentials 0: creates, replaces and deletes the SCRAM credentials of users (KIP-554).
+//! AlterUserScramCredentials v0: creates, replaces and deletes the SCRAM credentials of users (KIP-554).
 
 use std::collections::BTreeSet;
 

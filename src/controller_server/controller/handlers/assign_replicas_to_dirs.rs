@@ -1,4 +1,4 @@
-//! AssignReplicasToDirs 0: a broker reports the log directories of its replicas (KIP-858).
+//! AssignReplicasToDirs v0: a broker reports the log directories of its replicas (KIP-858).
 
 use controller::{AssignReplicas, Event, Reply};
 use kafka_protocol::messages::assign_replicas_to_dirs_response::{DirectoryData, PartitionData, TopicData};

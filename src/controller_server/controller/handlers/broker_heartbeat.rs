@@ -1,4 +1,4 @@
-//! BrokerHeartbeat 0 to 2: renews a broker's session, and handles its requests to be fenced, unfenced or shut down
+//! BrokerHeartbeat v0 to v2: renews a broker's session, and handles its requests to be fenced, unfenced or shut down
 //! (KIP-631, KIP-858, KIP-1066).
 
 use controller::{BrokerHeartbeat, Event, Reply};

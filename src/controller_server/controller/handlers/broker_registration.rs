@@ -1,4 +1,4 @@
-//! BrokerRegistration 0 to 4: registers a broker's new incarnation, and returns its broker epoch (KIP-631, KIP-858,
+//! BrokerRegistration v0 to v4: registers a broker's new incarnation, and returns its broker epoch (KIP-631, KIP-858,
 //! KIP-966).
 
 use controller::{Event, RegisterBroker, Reply};

@@ -1,4 +1,4 @@
-//! ControllerRegistration 0: registers a controller's endpoints and features (KIP-919).
+//! ControllerRegistration v0: registers a controller's endpoints and features (KIP-919).
 
 use controller::{Event, RegisterController, Reply};
 use kafka_protocol::messages::{ControllerRegistrationRequest, ControllerRegistrationResponse};

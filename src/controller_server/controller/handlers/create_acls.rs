@@ -1,4 +1,4 @@
-//! CreateAcls 1 to 3 (KIP-140, KIP-290, `AclApis.handleCreateAcls`).
+//! CreateAcls v1 to v3 (KIP-140, KIP-290, `AclApis.handleCreateAcls`).
 
 use controller::{ApiError, Event, Reply};
 use kafka_protocol::messages::create_acls_request::AclCreation;

@@ -1,4 +1,4 @@
-//! CreatePartitions 0 to 3 (KIP-195).
+//! CreatePartitions v0 to v3 (KIP-195).
 
 use controller::{ApiError, CreatePartitions, Event, NewPartitions, Reply};
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;

@@ -1,4 +1,4 @@
-//! CreateTopics 2 to 7 (KIP-4, KIP-464, KIP-525).
+//! CreateTopics v2 to v7 (KIP-4, KIP-464, KIP-525).
 
 use std::collections::BTreeSet;
 
@@ -58,7 +58,8 @@ impl Handle<CreateTopicsRequest> for ControllerNode {
     }
 }
 
-/// Converts a topic. `describes` returns true if the client may see the configuration of the topic.
+/// Converts a requested topic to a [`NewTopic`]. `describes` returns true if the client may see the configuration of
+/// the topic.
 fn new_topic(topic: CreatableTopic, describes: impl Fn(&str) -> bool) -> NewTopic {
     let assignments = topic.assignments.into_iter().map(|assignment| {
         let replicas = assignment.broker_ids.into_iter().map(|id| NodeId(id.0)).collect();

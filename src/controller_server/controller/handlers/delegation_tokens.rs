@@ -1,4 +1,4 @@
-//! CreateDelegationToken 1 to 3, RenewDelegationToken and ExpireDelegationToken 1 and 2 (KIP-48).
+//! CreateDelegationToken v1 to v3, RenewDelegationToken and ExpireDelegationToken v1 and v2 (KIP-48).
 
 use controller::{ChangeDelegationToken, CreateDelegationToken, Event, Reply};
 use kafka_protocol::messages::{

@@ -1,4 +1,4 @@
-//! DeleteAcls 1 to 3 (KIP-140, KIP-290, `AclApis.handleDeleteAcls`).
+//! DeleteAcls v1 to v3 (KIP-140, KIP-290, `AclApis.handleDeleteAcls`).
 
 use controller::{ApiError, Event, Reply};
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;

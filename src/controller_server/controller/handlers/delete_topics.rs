@@ -1,4 +1,4 @@
-//! DeleteTopics 1 to 6, by name or by id, unless `delete.topic.enable` is false (KIP-4, KIP-516).
+//! DeleteTopics v1 to v6, by name or by id, unless `delete.topic.enable` is false (KIP-4, KIP-516).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -74,8 +74,8 @@ impl ControllerNode {
     /// Returns the topics to pass to the controller, and errors for the rest. An error includes the topic's name only
     /// if the client may describe the topic, or sent the name itself.
     ///
-    /// Unknown topics are rejected here: the controller also sees topics whose creation is still uncommitted, and
-    /// would delete them without authorization.
+    /// Unknown topics are rejected here: the controller also sees topics whose creation is not committed yet, and would
+    /// delete them without an ACL check.
     fn deletable_topics(&self, context: &Context, topics: Vec<TopicRef>) -> (Vec<TopicRef>, Vec<DeleteTopicResult>) {
         let rights = self.authorization(context);
         if rights.cluster_or_resource(AclOperation::Delete) {

@@ -1,4 +1,4 @@
-//! DescribeAcls 1 to 3 on the controller's listeners.
+//! DescribeAcls v1 to v3 on the controller's listeners.
 
 use kafka_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use requests::{FileSlice, describe_acls};

@@ -1,4 +1,4 @@
-//! DescribeCluster 1 and 2 on the controller's listeners: the registered controllers (KIP-919).
+//! DescribeCluster v1 and v2 on the controller's listeners: the registered controllers (KIP-919).
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};

@@ -1,4 +1,4 @@
-//! DescribeConfigs 1 to 4 on the controller's listeners, including on controller-only nodes (KIP-919).
+//! DescribeConfigs v1 to v4 on the controller's listeners, including on controller-only nodes (KIP-919).
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ impl Handle<DescribeConfigsRequest> for ControllerNode {
         let effective = match self.config.with_dynamic(&cluster, &own) {
             Ok((effective, _)) => Arc::new(effective),
             Err(error) => {
-                warn!(%error, "the dynamic broker configuration is invalid and ignored");
+                warn!(%error, "ignoring the dynamic broker configuration: it is invalid");
                 self.config.clone()
             }
         };

@@ -1,4 +1,4 @@
-//! DescribeQuorum 0 to 2: the leader, voters and observers of the metadata quorum, and their progress (KIP-595,
+//! DescribeQuorum v0 to v2: the leader, voters and observers of the metadata quorum, and their progress (KIP-595,
 //! KIP-836, KIP-853).
 
 use kafka_protocol::messages::describe_quorum_request::TopicData as RequestedTopic;

@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials 0 on the controller's listeners.
+//! DescribeUserScramCredentials v0 on the controller's listeners.
 
 use kafka_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 use requests::{FileSlice, describe_user_scram_credentials};

@@ -1,4 +1,4 @@
-//! ElectLeaders 0 to 2: elects the preferred leaders, or unclean ones (KIP-183, KIP-460).
+//! ElectLeaders v0 to v2: runs preferred or unclean leader elections (KIP-183, KIP-460).
 
 use controller::{ApiError, ElectLeaders, ElectionKind, Event, Reply};
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -57,7 +57,7 @@ impl Handle<ElectLeadersRequest> for ControllerNode {
     }
 }
 
-/// The response with one error for all partitions.
+/// Returns a response with the same error for every requested partition.
 fn reject(context: &Context, request: ElectLeadersRequest, error: &ApiError) -> ElectLeadersResponse {
     let (code, message) = (error.code.code(), text_or_null(error.message.clone()));
     let results = request.topic_partitions.unwrap_or_default().into_iter().map(|topic| {

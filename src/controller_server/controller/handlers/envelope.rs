@@ -1,4 +1,4 @@
-//! Envelope 0: a client's request, forwarded by a broker (KIP-590).
+//! Envelope v0: a client's request, forwarded by a broker (KIP-590).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::pin::Pin;
@@ -50,7 +50,7 @@ impl Handle<EnvelopeRequest> for ControllerNode {
 type Dispatched<'a> = Pin<Box<dyn Future<Output = Result<EncodedResponse<FileSlice>, InvalidRequest>> + Send + 'a>>;
 
 impl ControllerNode {
-    /// Dispatches the inner request. Envelopes cannot be forwarded themselves, so this does not recurse further.
+    /// Dispatches the inner request. It cannot be another Envelope, so the recursion ends here.
     fn dispatch(&self, context: Context, body: Bytes) -> Dispatched<'_> {
         Box::pin(dispatch(self, context, body))
     }
@@ -77,8 +77,8 @@ impl ControllerNode {
     }
 }
 
-/// Returns the context and the body of the inner request. Its session has the principal and address of the client, and
-/// the listener of the forwarding broker (`EnvelopeUtils`).
+/// Returns the context and the body of the inner request. The context's session has the principal and address of the
+/// client, and the listener of the forwarding broker (`EnvelopeUtils`).
 fn open(context: &Context, envelope: EnvelopeRequest) -> Result<(Context, Bytes), ErrorCode> {
     let principal = envelope.request_principal.and_then(wire::decode_principal);
     let (principal, is_token_authenticated) = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
@@ -106,7 +106,8 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
     four.or_else(|_| <[u8; 16]>::try_from(bytes).map(|all| IpAddr::V6(Ipv6Addr::from(all)))).ok()
 }
 
-/// Returns the response without its length field. Responses of forwardable APIs never contain file slices.
+/// Returns the response without its length field. Expects a single chunk of bytes, because responses of forwardable
+/// APIs never contain file slices.
 fn without_length(chunks: Vec<Chunk<FileSlice>>) -> Option<Bytes> {
     match <[Chunk<FileSlice>; 1]>::try_from(chunks) {
         Ok([Chunk::Bytes(mut frame)]) if frame.len() >= 4 => {
@@ -126,7 +127,7 @@ mod tests {
     use crate::controllers::envelope;
 
     #[test]
-    fn a_forwarded_request_arrives_with_its_client() {
+    fn a_forwarded_request_keeps_the_principal_and_address_of_its_client() {
         let api = APIS.iter().find(|api| api.key == ApiKey::CreateTopics).unwrap();
         let alice = KafkaPrincipal::user("alice");
         let client = Session::new([10, 0, 0, 7].into(), "CLIENTS".into(), SecurityProtocol::SaslSsl);

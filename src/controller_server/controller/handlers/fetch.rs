@@ -1,4 +1,5 @@
-//! Fetch 13 to 18 of the metadata log, for brokers and other observers (KIP-595, `KafkaRaftClient.handleFetchRequest`).
+//! Fetch v13 to v18: serves the metadata log to observers, such as brokers (KIP-595,
+//! `KafkaRaftClient.handleFetchRequest`).
 
 use std::time::Duration;
 
@@ -96,7 +97,7 @@ impl ControllerNode {
                 return reject(ErrorCode::FencedLeaderEpoch);
             }
             // A new leader may not have applied all committed records yet, so an observer that already has them would
-            // appear to diverge. Park the fetch: an error would make the observer back off.
+            // appear to diverge. Park the fetch until the leader is active: an error would make the observer back off.
             if !now.active {
                 if host::task::timeout_at(deadline, status.changed()).await.is_ok_and(|changed| changed.is_ok()) {
                     continue;

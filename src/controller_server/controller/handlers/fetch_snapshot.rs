@@ -1,4 +1,4 @@
-//! FetchSnapshot 0 and 1: a metadata snapshot, in chunks (KIP-630, `KafkaRaftClient.handleFetchSnapshotRequest`).
+//! FetchSnapshot v0 and v1: a metadata snapshot, in chunks (KIP-630, `KafkaRaftClient.handleFetchSnapshotRequest`).
 
 use kafka_protocol::messages::fetch_snapshot_request::PartitionSnapshot as RequestedSnapshot;
 use kafka_protocol::messages::fetch_snapshot_response::{

@@ -1,4 +1,4 @@
-//! ListPartitionReassignments 0: the ongoing reassignments in the metadata (KIP-455).
+//! ListPartitionReassignments v0: the ongoing reassignments in the metadata (KIP-455).
 
 use kafka_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,

@@ -1,5 +1,6 @@
-//! SaslHandshake 0 to 1 and SaslAuthenticate 0 to 2 from clients that need no authentication or are already
-//! authenticated: both are rejected. [`requests::authentication`] handles the actual SASL exchange.
+//! SaslHandshake v0 to v1 and SaslAuthenticate v0 to v2. These handlers reject every request: they are only reached if
+//! the client needs no authentication or is already authenticated. [`requests::authentication`] handles the actual SASL
+//! exchange.
 
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

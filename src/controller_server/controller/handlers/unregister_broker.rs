@@ -1,4 +1,4 @@
-//! UnregisterBroker 0: removes the registration of a broker (KIP-746).
+//! UnregisterBroker v0: removes the registration of a broker (KIP-631).
 
 use controller::{Event, Reply};
 use kafka_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};

@@ -1,4 +1,4 @@
-//! UpdateFeatures 0 to 2: upgrades or downgrades finalized features (KIP-584, KIP-778).
+//! UpdateFeatures v0 to v2: upgrades or downgrades finalized features (KIP-584, KIP-778).
 
 use controller::{Event, FeatureUpdate, Reply, UpdateFeatures, UpgradeType};
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;

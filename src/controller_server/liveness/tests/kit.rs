@@ -100,7 +100,7 @@ impl TestController {
         };
         let epoch = match self.quorum.submit(Event::RegisterBroker(request)).await.unwrap() {
             Reply::RegisterBroker(epoch) => epoch.unwrap(),
-            other => panic!("{other:?}"),
+            other => panic!("unexpected reply: {other:?}"),
         };
         let heartbeat = BrokerHeartbeat {
             broker,
@@ -113,7 +113,7 @@ impl TestController {
         };
         match self.quorum.submit(Event::BrokerHeartbeat(heartbeat)).await.unwrap() {
             Reply::BrokerHeartbeat(status) => assert!(!status.unwrap().fenced),
-            other => panic!("{other:?}"),
+            other => panic!("unexpected reply: {other:?}"),
         }
         epoch
     }
@@ -143,7 +143,7 @@ pub enum Behavior {
     Silent,
     /// Closes them at once.
     ClosesConnections,
-    /// Sends more than any broker does.
+    /// Sends an endless stream of meaningless bytes.
     SendsGarbage,
 }
 
@@ -204,7 +204,7 @@ impl FakeBroker {
     }
 
     pub async fn until_seen(&mut self, condition: impl FnMut(&Observed) -> bool) -> Observed {
-        *timeout(TEST_TIMEOUT, self.observed.wait_for(condition)).await.expect("the condition is met in time").unwrap()
+        *timeout(TEST_TIMEOUT, self.observed.wait_for(condition)).await.expect("the wait should not time out").unwrap()
     }
 
     /// Closes the listener and all connections, as SIGKILL does.
@@ -256,5 +256,5 @@ pub async fn active_index(controllers: &[TestController]) -> usize {
             n
         });
     }
-    timeout(TEST_TIMEOUT, waits.join_next()).await.expect("a controller is active").unwrap().unwrap()
+    timeout(TEST_TIMEOUT, waits.join_next()).await.expect("a controller should become active").unwrap().unwrap()
 }

@@ -17,7 +17,7 @@ use model::{PartitionIndex, TopicId};
 use super::{GroupAssignment, GroupSpec};
 use balancer::Balancer;
 
-/// The maximum number of rounds over all topics while balancing. With overlapping subscriptions, each round about
+/// The maximum number of rounds over all topics while balancing. With overlapping subscriptions, each round roughly
 /// halves the imbalance, so this is enough.
 const MAX_ROUNDS: usize = 16;
 
@@ -106,8 +106,8 @@ impl Builder {
         if balancer.imbalance(&self.loads) <= 1 {
             return 0;
         }
-        // The partitions that each member can give away, highest partition first. Partitions that it gets in this round
-        // are not included.
+        // The partitions that each member can give away; the highest one goes first. Partitions that a member receives
+        // in this round are not included.
         let mut giveable = BTreeMap::<usize, Vec<usize>>::new();
         for (partition, owner) in topic.owners.iter().enumerate() {
             if let Some(owner) = owner {

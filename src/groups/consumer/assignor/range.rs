@@ -49,8 +49,8 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
     shares
 }
 
-/// Returns static members by instance id, then dynamic members by member id: a static member that rejoins under another
-/// member id keeps its position, and so its ranges.
+/// Returns the static members sorted by instance id, then the dynamic members sorted by member id. A static member that
+/// rejoins under another member id thus keeps its position and its ranges.
 fn in_order(spec: &GroupSpec) -> Vec<(&Arc<str>, &Subscriber)> {
     let mut members: Vec<_> = spec.members.iter().collect();
     members.sort_by_key(|(id, member)| match &member.instance {

@@ -55,7 +55,7 @@ fn check(assignor: Assignor, topics: &[(u8, i32)], members: &[(&str, &[u8], &str
 }
 
 #[test]
-fn uniform_assigns_equal_subscriptions() {
+fn uniform_with_homogeneous_subscriptions() {
     let uniform = |topics: &[_], members: &[_], expected| check(Assignor::Uniform, topics, members, expected);
     uniform(&[(1, 3), (3, 2)], &[("A", &[1, 3], ""), ("B", &[1, 3], "")], "A: 1:0,1\nB: 1:2 3:0,1");
     uniform(&[(3, 2)], &[("A", &[3], ""), ("B", &[3], ""), ("C", &[3], "")], "A:\nB: 3:0\nC: 3:1");
@@ -74,7 +74,7 @@ fn uniform_assigns_equal_subscriptions() {
 }
 
 #[test]
-fn uniform_assigns_different_subscriptions() {
+fn uniform_with_heterogeneous_subscriptions() {
     let uniform = |topics: &[_], members: &[_], expected| check(Assignor::Uniform, topics, members, expected);
     uniform(&[(1, 2), (3, 1)], &[("A", &[3], ""), ("B", &[3], ""), ("C", &[1], "")], "A: 3:0\nB:\nC: 1:0,1");
     uniform(
@@ -125,7 +125,7 @@ fn range_keeps_the_partitions_of_a_static_member() {
 }
 
 #[test]
-fn groups_without_members_or_subscriptions() {
+fn nothing_is_assigned_without_members_or_subscriptions() {
     for assignor in Assignor::ALL {
         assert!(assignor.assign(&spec(&[(1, 3)], &[])).is_empty());
         let shares = assignor.assign(&spec(&[(1, 3)], &[("A", &[], "1:0")]));
@@ -171,13 +171,13 @@ fn check_complete(spec: &GroupSpec, shares: &GroupAssignment) {
     for (id, share) in shares {
         for (topic, partitions) in share.iter() {
             assert!(spec.members[id].topics.contains(topic), "{id} does not subscribe to {topic}");
-            assert!(!partitions.is_empty(), "no topic without partitions");
-            partitions.iter().for_each(|partition| assert!(given.insert((*topic, *partition)), "assigned twice"));
+            assert!(!partitions.is_empty(), "an assignment should not list a topic without partitions");
+            partitions.iter().for_each(|partition| assert!(given.insert((*topic, *partition)), "duplicate partition"));
         }
     }
     let wanted: BTreeSet<_> = spec.members.values().flat_map(|member| member.topics.iter().copied()).collect();
     let total: i32 = wanted.iter().map(|topic| spec.count(*topic)).sum();
-    assert_eq!(given.len(), total as usize, "all partitions are assigned");
+    assert_eq!(given.len(), total as usize, "all partitions should be assigned");
 }
 
 fn again(spec: &GroupSpec, shares: &GroupAssignment) -> GroupAssignment {
@@ -196,7 +196,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn equal_subscriptions_are_balanced_and_sticky(spec in group(true)) {
+    fn homogeneous_assignments_are_balanced_and_sticky(spec in group(true)) {
         let shares = Assignor::Uniform.assign(&spec);
         check_complete(&spec, &shares);
         let sizes = sizes(&shares);
@@ -205,7 +205,7 @@ proptest! {
     }
 
     #[test]
-    fn different_subscriptions_are_complete_and_sticky(spec in group(false)) {
+    fn heterogeneous_assignments_are_complete_and_sticky(spec in group(false)) {
         let shares = Assignor::Uniform.assign(&spec);
         check_complete(&spec, &shares);
         prop_assert_eq!(again(&spec, &shares), shares.clone());
@@ -216,12 +216,12 @@ proptest! {
             let owners = || subscribers().filter(|id| shares[*id].contains_key(topic));
             let most = owners().map(load).max().unwrap_or(0);
             let least = subscribers().map(load).min().unwrap_or(0);
-            prop_assert!(most <= least + 1, "{topic}: {most} and {least}");
+            prop_assert!(most <= least + 1, "{topic}: loads {most} and {least} should differ by at most 1");
         }
     }
 
     #[test]
-    fn ranges_are_complete(spec in group(false)) {
+    fn range_assigns_every_partition(spec in group(false)) {
         check_complete(&spec, &Assignor::Range.assign(&spec));
     }
 }

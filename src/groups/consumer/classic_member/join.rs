@@ -79,7 +79,7 @@ impl Groups {
         let downgrade = replaced.as_ref().is_some_and(|old| {
             old.classic.is_none() && before.classic_members() + 1 == before.len() && self.allows_classic(before.len())
         });
-        // Reject metadata that cannot be stored before decoding it, which takes many times its size in memory.
+        // Reject metadata that is too large to store. Check first: once decoded, it takes many times as much memory.
         if request.metadata_bytes() > self.settings.max_batch_bytes {
             return Err(ApiError::code(ErrorCode::UnknownServerError));
         }

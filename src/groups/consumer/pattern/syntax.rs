@@ -1,6 +1,6 @@
 //! Parses RE2/J's syntax (`com.google.re2j.Parser` with the `PERL` flags) into the regex engine's `Hir`.
 //!
-//! Only topic names are matched, so differences in line ends, greediness and captures do not matter.
+//! The two engines may differ on line endings, greediness and captures. None of these affects which topic names match.
 
 mod class;
 mod escape;
@@ -45,7 +45,7 @@ pub(super) fn parse(pattern: &str) -> ParseResult<Hir> {
 
 struct Parser<'a> {
     rest: &'a str,
-    /// True if matching ignores case here.
+    /// True if matching ignores case at the current position.
     fold: bool,
     level: Level,
     /// The enclosing levels, with their `fold`.
@@ -170,14 +170,14 @@ impl<'a> Parser<'a> {
         self.class(class)
     }
 
-    /// Adds the other cases of its letters to `class`, if matching ignores case.
+    /// If matching ignores case, extends `class` with the upper-case and lower-case forms of its letters.
     fn folded(&self, mut class: ClassUnicode) -> ClassUnicode {
         if self.fold {
-            // Folding visits every character of a range, so it is limited to those that can match a topic name: ASCII
-            // letters, the long s and the Kelvin sign.
+            // Folding visits every character of a range, so fold only the characters that can match a letter of a topic
+            // name: ASCII letters, the long s and the Kelvin sign.
             let mut letters = class::of(&["AZ", "az", "\u{17f}\u{17f}", "\u{212a}\u{212a}"]);
             letters.intersect(&class);
-            // Fails only without Unicode tables, which are compiled in.
+            // Cannot fail, because the Unicode case tables are compiled in.
             let _ = letters.try_case_fold_simple();
             class.union(&letters);
         }
@@ -187,7 +187,7 @@ impl<'a> Parser<'a> {
     fn repeat(&mut self, min: u32, max: Option<u32>) -> ParseResult<()> {
         let Part { mut hir, depth } = self.level.sequence.pop().ok_or(errors::REPEAT_ARGUMENT)?;
         if matches!(hir.kind(), HirKind::Repetition(_)) {
-            // The extra group keeps a second operator from making the first one lazy when the expression is printed.
+            // The `Hir` is later printed and parsed again. Without this group, `(?:a+)?` would become the lazy `a+?`.
             hir = Hir::capture(Capture { index: 1, name: None, sub: Box::new(hir) });
         }
         self.push(Hir::repetition(Repetition { min, max, greedy: true, sub: Box::new(hir) }), depth + 1)
@@ -204,7 +204,7 @@ impl<'a> Parser<'a> {
         };
         let after = self.rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
         if !after.starts_with('}') {
-            return Ok(None); // Searching further for every literal brace would take quadratic time.
+            return Ok(None); // Scanning ahead for a `}` at every literal `{` would take quadratic time.
         }
         let text = self.rest.split_once('}').map(|(inside, rest)| (inside.split_once(','), inside, rest));
         let (least, most, rest) = match text {
@@ -222,7 +222,7 @@ impl<'a> Parser<'a> {
         Ok(Some((least, most)))
     }
 
-    /// Parses the start of a group after `(`, or flags, of which only `i` matters.
+    /// Parses what follows `(`: the start of a group, or flags such as `(?i)`. Only the flag `i` has an effect.
     fn open(&mut self) -> ParseResult<()> {
         let fold = self.fold;
         if self.take("?P<") || self.take("?<") {

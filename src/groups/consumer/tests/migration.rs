@@ -1,4 +1,5 @@
-//! Groups with members of both protocols, under each `group.consumer.migration.policy`.
+//! Groups with members of both protocols, under each `group.consumer.migration.policy`. In these tests, a "consumer" is
+//! a member that uses the consumer protocol (KIP-848), as opposed to a classic member.
 
 mod rejected;
 
@@ -81,7 +82,7 @@ impl Scenario {
         );
     }
 
-    /// Compares the transcript since the last call, followed by the group's current state.
+    /// Checks `expected` against the transcript since the last call, followed by the group's current state.
     fn expect(&mut self, expected: Expect) {
         let now = match self.kit.shard.latest().group("g") {
             None => "no group".to_owned(),
@@ -294,7 +295,7 @@ fn the_first_consumer_upgrades_the_group() {
 }
 
 #[test]
-fn an_upgrade_fails_parked_joins() {
+fn an_upgrade_answers_parked_joins_with_rebalance_in_progress() {
     let mut scenario = one_classic("bidirectional");
     scenario.send(2, "b joins", Request::JoinGroup(JoinGroup { member: String::new(), ..classic("b", None, &[]) }));
     scenario.consumer_heartbeats(3, "c joins", join("c", &["a"]));
@@ -442,7 +443,7 @@ fn the_group_is_downgraded_when_a_static_consumer_rejoins_as_a_classic_member() 
 }
 
 #[test]
-fn an_upgrade_needs_the_policy() {
+fn an_upgrade_is_rejected_unless_the_migration_policy_allows_it() {
     let mut scenario = one_classic("disabled");
     scenario.consumer_heartbeats(2, "c joins", join("c", &["a"]));
     scenario.heartbeats(1, "a", 1);

@@ -16,7 +16,8 @@ struct KnownMember {
     owned: Partitions,
 }
 
-/// Slots 0 to 2 are dynamic members, 3 to 5 static ones. Each incarnation has its own member id.
+/// The number of simulated clients, each in its own slot. Slots 0 to 2 are dynamic members, 3 to 5 static ones. A
+/// client that drops out returns as a new incarnation, with a new member id.
 const SLOTS: u8 = 6;
 
 struct Members {
@@ -48,7 +49,7 @@ impl Members {
         ConsumerGroupHeartbeat { instance, ..beat }
     }
 
-    /// Takes one step of the member in `slot`.
+    /// Makes the member in `slot` send one heartbeat. `what` selects the kind of heartbeat.
     fn act(&mut self, slot: u8, what: u8) {
         let Some(known) = self.known.get(&slot).cloned() else { return self.join_anew(slot, what) };
         let KnownMember { id, epoch, owned } = known;
@@ -76,7 +77,7 @@ impl Members {
                 // If the member was fenced before, the instance id is unknown.
                 let code = response.map(|response| response.map(|_| ()).map_err(|it| it.code));
                 let is_fenced = matches!(code, Some(Err(ErrorCode::FencedInstanceId | ErrorCode::UnknownMemberId)));
-                assert!(is_fenced, "{code:?}");
+                assert!(is_fenced, "a second client with the same instance id should be rejected: {code:?}");
                 return;
             }
             _ => beat(&id, epoch, Some(owned)),
@@ -108,7 +109,7 @@ impl Members {
         let request = Request::ConsumerGroupHeartbeat(Box::new(Self::named(slot, request)));
         match self.kit.event(Event::Request { to: Token(1), request }).pop() {
             Some((_, Response::ConsumerGroupHeartbeat(response))) => Some(response),
-            Some(other) => panic!("{other:?}"),
+            Some(other) => panic!("expected a ConsumerGroupHeartbeat response, got {other:?}"),
             None => None,
         }
     }
@@ -147,17 +148,17 @@ impl Members {
         let (mut owners, mut names) = (BTreeSet::<(_, PartitionIndex)>::new(), BTreeSet::new());
         for member in group.members() {
             for at in each(&member.assigned).chain(each(&member.revoking)) {
-                assert!(owners.insert(at), "{at:?} has two owners");
-                assert!(group.is_owned(at.0, at.1), "{at:?} is owned but not indexed");
+                assert!(owners.insert(at), "{at:?} should have only one owner");
+                assert!(group.is_owned(at.0, at.1), "{at:?} should be in the index of owned partitions");
             }
             if let Some(instance) = &member.instance {
-                assert!(names.insert(instance.clone()), "{instance} has two members");
+                assert!(names.insert(instance.clone()), "only one member should have instance id {instance}");
                 assert_eq!(group.static_member(instance).map(|it| &it.id), Some(&member.id));
             }
             assert!(member.epoch <= group.epoch, "{member:?}");
             if member.epoch > 0 {
                 let last = self.member_epochs.entry(member.id.to_string()).or_default();
-                assert!(member.epoch >= *last, "{member:?} was at {last}");
+                assert!(member.epoch >= *last, "the epoch of {member:?} should not fall below {last}");
                 *last = member.epoch;
             }
         }
@@ -166,7 +167,7 @@ impl Members {
             assert_eq!(members, *count, "{regex}");
         }
         for (regex, _) in group.resolved_regexes() {
-            assert!(group.regex_subscribers().contains_key(regex), "{regex} has no subscribers");
+            assert!(group.regex_subscribers().contains_key(regex), "{regex} should have a subscriber");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The content of one recorded file: as last synced, the writes since, and the result of a power cut.
+//! Tracks a file's synced content and the writes since the last sync, and computes what survives a power cut.
 
 /// Page size of the model: smaller than real pages, so that small files have several.
 const PAGE: usize = 512;
@@ -72,7 +72,7 @@ impl Node {
         let versions: Vec<usize> = versions.collect();
         let mut file = vec![0; len];
         for version in 0..=self.since.len() {
-            // After a truncation, older bytes beyond it do not reappear.
+            // Bytes that a surviving truncation removed must not reappear.
             let known = content.len().min(if version < truncated { shortest } else { len });
             for (page, _) in versions.iter().enumerate().filter(|(_, version_of_page)| **version_of_page == version) {
                 let (from, to) = (page * PAGE, ((page + 1) * PAGE).min(len).min(known));

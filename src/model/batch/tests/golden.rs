@@ -62,7 +62,7 @@ fn batches_are_written_as_java_writes_them() {
             Compression::Lz4 => 7,
             Compression::Zstd => 4,
         };
-        assert_eq!(ours[61..61 + framing], java[61..61 + framing], "{codec:?} begins as Java's does");
+        assert_eq!(ours[61..61 + framing], java[61..61 + framing], "{codec:?} framing should match Java's");
     }
 }
 

@@ -41,14 +41,14 @@ proptest! {
     #![proptest_config(cases(512))]
 
     #[test]
-    fn random_bytes(bytes in vec(any::<u8>(), 0..200)) {
+    fn random_bytes_cause_no_panic(bytes in vec(any::<u8>(), 0..200)) {
         for batch in Batches::new(&bytes) {
             let _ = batch.map(|batch| error(batch.bytes()));
         }
     }
 
     #[test]
-    fn random_records(
+    fn all_readers_agree_on_random_records(
         codec in prop::sample::select(&CODECS[..]),
         count in prop_oneof![any::<i32>(), 0..4],
         payload in vec(any::<u8>(), 0..100),
@@ -59,7 +59,7 @@ proptest! {
     }
 
     #[test]
-    fn flipped_and_truncated(
+    fn corrupted_and_truncated_batches_cause_no_panic(
         codec in prop::sample::select(&CODECS[..]), at in 0usize..300, with in any::<u8>(), cut in 0usize..300,
     ) {
         let mut bytes = batch_of(codec, &[b"one", &[7; 200], b"three"]);
@@ -85,7 +85,7 @@ fn malformed_records_are_rejected() {
         (-1, record),
         (0, record),
         (1, b"\x0e\0\0\0\x01\x02v\0more"),
-        // A length, an offset, a key, a count of headers, a header's key that are far too large or negative.
+        // Huge or negative values for the record length, offset delta, key length, header count and header key length.
         (1, b"\xff\xff\xff\xff\x0f\0\0\0\x01\x02v\0"),
         (1, b"\xfe\xff\xff\xff\x0f\0\0\0\x01\x02v\0"),
         (1, b"\xff\xff\xff\xff\xff\xff\0"),
@@ -94,7 +94,7 @@ fn malformed_records_are_rejected() {
         (1, b"\x16\0\0\0\x01\x01\xfe\xff\xff\xff\x0f"),
         (1, b"\x0e\0\0\0\x01\x01\x01\0"),
         (1, b"\x14\0\0\0\x01\x01\x02\x01\x01\0"),
-        // Shorter than its fields.
+        // The record length is too small for the fields.
         (1, b"\x0a\0\0\0\x01\x02v\0"),
     ];
     for (count, payload) in table {
@@ -104,7 +104,7 @@ fn malformed_records_are_rejected() {
             assert!(matches!(error, Some(BatchError::Records(_))), "{codec:?} {count} {payload:02x?} {error:?}");
         }
     }
-    assert_eq!(error(&wrapped(Compression::None, 1, record)), None, "this record is valid");
+    assert_eq!(error(&wrapped(Compression::None, 1, record)), None, "the intact record should be valid");
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn zstd_frames_with_wide_windows_are_limited() {
         for_each_partial_record(&Batch::first(&wrapped(Compression::Zstd, 1, &compressed)).unwrap(), usize::MAX, |_| {})
     };
     let (much, ends) = (record(max_content + 1), Err(BatchError::Records("the bytes end inside a record")));
-    assert_eq!(walked(23, false, &much), ends, "a window of 8 MiB is allowed");
+    assert_eq!(walked(23, false, &much), ends, "a window of 8 MiB should be allowed");
     assert_eq!(walked(24, false, &much), Err(BatchError::TooLarge(max_content)));
     assert_eq!(walked(27, false, &much), Err(BatchError::TooLarge(max_content)));
     assert_eq!(walked(27, false, &record(9 << 20)), ends);

@@ -92,6 +92,6 @@ fn records_larger_than_a_codecs_block_are_read_back() {
 }
 
 #[test]
-fn a_batch_without_records_is_empty() {
+fn a_builder_without_records_produces_no_bytes() {
     assert!(BatchBuilder::new(BatchSettings::default()).build().unwrap().is_empty());
 }

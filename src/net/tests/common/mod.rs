@@ -22,14 +22,14 @@ pub const ECHO: u8 = b'e';
 /// Responds when [`Tester::release`] is called with the second byte.
 pub const LATER: u8 = b'l';
 pub const NOTHING: u8 = b'n';
-/// As [`NOTHING`], but handling takes longer than sending.
+/// As [`NOTHING`], but the request takes the service longer to handle than it takes the client to send.
 pub const WORK: u8 = b'w';
 pub const CLOSE: u8 = b'c';
 /// Responds with the request, and closes the connection.
 pub const LAST: u8 = b'z';
 /// Limits the size of later requests on this connection to the value of the second byte.
 pub const SHORT: u8 = b's';
-/// Responds with as many KiB in memory as the second byte says.
+/// Responds with an in-memory chunk. The second byte is its size in KiB.
 pub const KIB: u8 = b'k';
 /// Responds with the chunks of `Tester::file`.
 pub const FILE: u8 = b'f';
@@ -51,7 +51,7 @@ pub struct Tester {
 }
 
 impl Tester {
-    /// Lets a `LATER` request respond; waits until it has arrived.
+    /// Waits for the `LATER` request whose second byte is `name`, and releases its response.
     pub async fn release(&self, name: u8) {
         loop {
             if let Some(waiting) = self.waiting.lock().remove(&name) {
@@ -104,7 +104,7 @@ impl Service for Tester {
             }
             CLOSE => RequestOutcome::Close,
             LAST => {
-                let Response::Chunks(chunks) = response(vec![Chunk::Bytes(bytes)]) else { unreachable!("as built") };
+                let Response::Chunks(chunks) = response(vec![Chunk::Bytes(bytes)]) else { unreachable!("not chunks") };
                 RequestOutcome::Ready(Response::Last(chunks))
             }
             SHORT => {
@@ -118,11 +118,11 @@ impl Service for Tester {
                 RequestOutcome::Ready(response(vec![]))
             }
             THROTTLE => {
-                let Response::Chunks(chunks) = response(vec![]) else { unreachable!("as built") };
+                let Response::Chunks(chunks) = response(vec![]) else { unreachable!("not chunks") };
                 RequestOutcome::Ready(Response::Throttled(chunks, Duration::from_millis(100) * second.into()))
             }
-            PANIC => panic!("as requested"),
-            PANIC_LATER => RequestOutcome::Later(Box::pin(async { panic!("as requested") })),
+            PANIC => panic!("deliberate test panic"),
+            PANIC_LATER => RequestOutcome::Later(Box::pin(async { panic!("deliberate test panic") })),
             _ => RequestOutcome::Ready(response(vec![Chunk::Bytes(bytes)])),
         }
     }

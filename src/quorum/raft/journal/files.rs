@@ -2,7 +2,7 @@
 //!
 //! A chunk starts with its length and checksum. It holds the entries of one append, and is synced before the next one
 //! is written, so a crash can only tear the last chunk of the last file. Truncation appends a chunk, too; nothing is
-//! overwritten. The directory is synced before the first chunk of a new file.
+//! overwritten. The directory is synced before the first chunk is written to a new file.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -224,8 +224,8 @@ fn whole_chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
     (len > 0 && crc32c::crc32c(body) == sum).then_some((body, HEADER + len))
 }
 
-/// Returns true if the bytes begin with a whole chunk. Called for every byte after a damaged one, so it computes the
-/// checksum only where a chunk can start.
+/// Returns true if the bytes begin with a whole chunk. This is called at every byte position after a damaged chunk, so
+/// it computes the checksum only if the bytes look like the start of a chunk.
 fn begins_with_chunk(bytes: &[u8]) -> bool {
     let begins = match bytes.get(HEADER..).and_then(<[u8]>::split_first) {
         // The number of entries, then the first one's term, whose high bytes are zero.

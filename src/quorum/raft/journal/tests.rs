@@ -61,7 +61,7 @@ fn history(seed: u64) {
                 continue;
             }
             2 if dice.below(3) == 0 => {
-                // A snapshot was installed that ends after the journal.
+                // Install a snapshot that ends beyond the journal's last entry.
                 now += 1;
                 let base = log_id(now, model.last().map_or(0, |id| id.index) + 1 + dice.below(50));
                 model = Model { base: Some(base), entries: vec![] };
@@ -86,7 +86,7 @@ fn history(seed: u64) {
             }
         }
         drop(journal);
-        // A power cut during the write: any part of the chunk may be on disk.
+        // A power cut during the write: only a prefix of the chunk reaches the disk.
         if dice.below(4) == 0 {
             let (path, len) = last_file(dir.path()).unwrap();
             let since = file.filter(|(before, _)| *before == path).map_or(0, |(_, len)| len);

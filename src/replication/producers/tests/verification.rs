@@ -37,7 +37,7 @@ fn the_first_append_of_a_transaction_needs_a_verification() {
     assert_eq!(append(&mut log, &first, TransactionCheck::Ongoing), NOT_ONGOING);
     assert_eq!(append(&mut log, &first, verified(7)), NOT_ONGOING, "this verification was never started");
     assert_eq!(verify(&mut log, 0, 0, 7), Ok(verified(7)));
-    assert_eq!(verify(&mut log, 0, 1, 8), Ok(verified(7)), "the next batch shares it");
+    assert_eq!(verify(&mut log, 0, 1, 8), Ok(verified(7)), "the next batch should share the verification");
     assert_eq!(append(&mut log, &first, verified(7)), Ok(0));
     assert_eq!(verify(&mut log, 0, 1, 9), Ok(TransactionCheck::Ongoing));
     assert_eq!(append(&mut log, &in_transaction(0, 1, 1), TransactionCheck::Ongoing), Ok(1));
@@ -50,14 +50,14 @@ fn a_marker_invalidates_verifications() {
     assert_eq!(verify(&mut log, 0, 0, 7), Ok(verified(7)));
     append(&mut log, &marker(0, false, 0), TransactionCheck::EpochOnly).unwrap();
     let late = in_transaction(0, 0, 1);
-    assert_eq!(append(&mut log, &late, verified(7)), NOT_ONGOING, "the coordinator had confirmed it before the abort");
+    assert_eq!(append(&mut log, &late, verified(7)), NOT_ONGOING, "the abort should invalidate the verification");
     assert_eq!(verify(&mut log, 0, 0, 8), Ok(verified(8)));
     assert_eq!(append(&mut log, &late, verified(7)), NOT_ONGOING, "another transaction's verification does not count");
     assert_eq!(append(&mut log, &late, verified(8)), Ok(1));
 }
 
 #[test]
-fn a_batch_waits_for_those_before_it() {
+fn a_batch_is_rejected_while_an_earlier_one_awaits_verification() {
     let mut log = Producers::starting_at(Offset(5));
     assert_eq!(verify(&mut log, 0, 3, 7), Ok(verified(7)));
     assert_eq!(verify(&mut log, 0, 0, 7), Ok(verified(7)));
@@ -82,10 +82,10 @@ fn a_late_marker_does_not_end_the_next_transaction() {
     append(&mut log, &in_transaction(0, 0, 1), TransactionCheck::EpochOnly).unwrap();
     assert_eq!(ends(&mut log, 0, TransactionCheck::BumpedEpoch), fenced, "the epoch was not bumped");
     assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()));
-    assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()), "its response was lost");
+    assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()), "a retried marker should be accepted");
     append(&mut log, &in_transaction(1, 0, 1), TransactionCheck::EpochOnly).unwrap();
     assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), fenced);
-    assert_eq!(ends(&mut log, 1, TransactionCheck::EpochOnly), Ok(()), "as transaction versions 0 and 1 end it");
+    assert_eq!(ends(&mut log, 1, TransactionCheck::EpochOnly), Ok(()), "no bump before transaction version 2");
 }
 
 #[test]

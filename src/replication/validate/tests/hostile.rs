@@ -37,7 +37,7 @@ proptest! {
     #![proptest_config(cases(512))]
 
     #[test]
-    fn random_payloads_with_a_valid_header(
+    fn random_payloads_with_a_valid_header_cause_no_panic(
         rules in rules(),
         codec in prop::sample::select(&CODECS[..]),
         attributes in prop_oneof![Just(0i16), any::<i16>()],
@@ -56,7 +56,7 @@ proptest! {
     }
 
     #[test]
-    fn a_batch_with_any_byte_changed(
+    fn a_client_batch_with_one_byte_changed_is_rejected_or_readable(
         rules in rules(), codec in prop::sample::select(&CODECS[..]), at in 0usize..150, byte in any::<u8>(),
     ) {
         let bytes = compressed(codec);

@@ -62,8 +62,8 @@ mod tests {
         assert_eq!(ends(&small, 1000, 1000, Offset(50)), [5]);
         assert_eq!(ends(&small, 299, 1000, Offset(50)), [2, 4, 5]);
         assert_eq!(ends(&small, 300, 1000, Offset(50)), [3, 5]);
-        assert_eq!(ends(&small, 1000, 24, Offset(50)), [2, 4, 5], "limited by the time index");
-        assert_eq!(ends(&small, 1, 1, Offset(50)), [1, 2, 3, 4, 5], "a large segment is a group of its own");
+        assert_eq!(ends(&small, 1000, 24, Offset(50)), [2, 4, 5], "the time index size should limit the groups");
+        assert_eq!(ends(&small, 1, 1, Offset(50)), [1, 2, 3, 4, 5], "a large segment should form its own group");
         assert!(ends(&[], 1000, 1000, Offset(0)).is_empty());
     }
 
@@ -74,7 +74,7 @@ mod tests {
         assert_eq!(ends(&two, 10, 10, Offset(far + 1)), [2]);
         assert_eq!(ends(&two, 10, 10, Offset(far + 2)), [1, 2]);
         let empty = [size(0, 1, 0, 0), size(100, 0, 0, 0)];
-        assert_eq!(ends(&empty, 10, 10, Offset(far + 2)), [2], "an empty segment has no offsets");
+        assert_eq!(ends(&empty, 10, 10, Offset(far + 2)), [2], "an empty segment should be exempt from the limit");
         let three = [size(0, 1, 0, 0), size(far, 0, 0, 0), size(far + 5, 1, 0, 0)];
         assert_eq!(ends(&three, 10, 10, Offset(far + 9)), [2, 3]);
     }

@@ -23,8 +23,9 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// Returns a table of at most `memory` bytes, filled up to `load_factor`. It is no larger than needed for `keys`
-    /// keys. It holds at least one key, so that every compaction makes progress.
+    /// Returns an empty table of at most `memory` bytes that can be filled up to `load_factor`. `keys` is the most keys
+    /// to expect; the table is no larger than they need. It has room for at least one key, so that every compaction
+    /// makes progress.
     pub(super) fn new(memory: u64, load_factor: f64, keys: u64, secret: [u8; 16]) -> Self {
         let load_factor = if load_factor > 0.0 { load_factor.min(1.0) } else { 1.0 };
         let slots = (memory / ENTRY).max(1);
@@ -53,7 +54,7 @@ impl OffsetMap {
         slot[2].checked_sub(1).map(|offset| Offset(offset.cast_signed()))
     }
 
-    /// The offset up to which all keys are in the table; -1 if it is empty.
+    /// The offset up to which all keys are in the table; initially -1.
     pub(super) fn latest(&self) -> Offset {
         self.latest
     }
@@ -133,10 +134,10 @@ mod tests {
             assert_eq!(count, fits, "{memory} {load}");
             if keys > fits {
                 assert!(!map.put(&key(fits), Offset(9)), "{memory} {load}");
-                assert!(!map.put(&key(0), Offset(9)), "a full table is not changed");
+                assert!(!map.put(&key(0), Offset(9)), "a full table should reject even a known key");
             }
             assert_eq!((0..fits).filter(|n| map.get(&key(*n)) == Some(Offset(5))).count() as u64, fits);
-            assert_eq!(map.get(&key(1 << 30)), None, "even if no slot is empty");
+            assert_eq!(map.get(&key(1 << 30)), None, "an unknown key should not be found, even in a full table");
         }
     }
 

@@ -13,8 +13,8 @@ use crate::log::{AbortedTxn, files};
 /// The largest position and relative offset that an index can store.
 pub(super) const MAX_POSITION: u64 = i32::MAX as u64;
 
-/// The compacted segment being written, and the full ones before it. Dropping it removes their files, unless they were
-/// swapped in.
+/// The compacted segment being written, and the full ones before it. Dropping the `Output` removes their files, unless
+/// the segments were swapped in.
 pub(super) struct Output {
     partition_dir: Arc<PartitionDir>,
     index_interval_bytes: u64,
@@ -50,7 +50,7 @@ impl Output {
         })
     }
 
-    /// Appends a batch, and `aborted` to the `.txnindex`.
+    /// Appends a batch. If `aborted` is given, adds that transaction to the `.txnindex`.
     pub(super) fn append(&mut self, bytes: &[u8], aborted: Option<AbortedTxn>) -> io::Result<()> {
         let corrupt = |error: BatchError| io::Error::new(io::ErrorKind::InvalidData, error);
         let batch = Batch::first(bytes).map_err(corrupt)?;
@@ -96,7 +96,7 @@ impl Output {
         Ok(())
     }
 
-    /// Syncs all segments and returns them. They get the modification time of the segments that they replace.
+    /// Syncs all segments and returns them. Each gets `modified`, the modification time of the last replaced segment.
     pub(super) fn finish(&mut self, modified: Timestamp) -> io::Result<Vec<Arc<Segment>>> {
         self.write()?;
         let all: Vec<_> = self.full.iter().chain([&self.current]).cloned().collect();

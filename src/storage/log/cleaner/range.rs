@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use model::{Offset, Timestamp};
 
-/// State of a log that decides what can be compacted.
+/// The parts of a log's state that determine what can be compacted.
 #[derive(Clone, Debug)]
 pub(super) struct LogState {
     /// Base offset and size in bytes of each segment; the last one is the active segment.
@@ -62,7 +62,7 @@ impl LogState {
         first: impl Fn(usize) -> io::Result<Option<Timestamp>>,
     ) -> io::Result<CleanableRange> {
         let checkpoint = self.checkpoint.unwrap_or(self.start);
-        // A checkpoint outside of the log is outdated, after a truncation or a new log start offset.
+        // A checkpoint outside of the log is outdated: the log was truncated, or its start offset has advanced.
         let first_dirty = if (self.start..=self.end).contains(&checkpoint) { checkpoint } else { self.start };
         let active = self.segments.last().map_or(self.start, |(base, _)| *base);
         let dirty = self.between(first_dirty, active);
@@ -84,7 +84,7 @@ impl LogState {
                 is_overdue |= first(at)?.is_some_and(|first| first > Timestamp(0) && first < latest);
             }
         }
-        // Only whole segments are compacted, not the one that contains the limit.
+        // Only whole segments are compacted, so the segment that contains `limit` is left out.
         let first_uncleanable = match self.between(limit, active) {
             rest if rest.is_empty() => active,
             rest => self.base(rest.start),
@@ -134,7 +134,7 @@ mod tests {
         }
     }
 
-    /// First dirty and first uncleanable offset, clean and cleanable bytes, and whether it is overdue.
+    /// Returns the first dirty and first uncleanable offsets, the clean and cleanable bytes, and `is_overdue`.
     fn range_of(state: &LogState) -> (i64, i64, u64, u64, bool) {
         let newest = |at: usize| Ok(Timestamp(at as i64 * 1000 + 999));
         let first = |at: usize| Ok(Some(Timestamp(at as i64 * 1000)));
@@ -156,18 +156,18 @@ mod tests {
         assert_eq!(range_of(&at(25)), (25, 30, 300, 100, false), "a partly dirty segment counts as clean and as dirty");
         assert_eq!(range_of(&at(30)), (30, 30, 300, 0, false));
         assert_eq!(range_of(&at(33)), (33, 30, 400, 0, false));
-        assert_eq!(range_of(&at(36)), (0, 30, 0, 300, false), "a checkpoint after the log end is ignored");
+        assert_eq!(range_of(&at(36)), (0, 30, 0, 300, false), "a checkpoint after the log end should be ignored");
         assert_eq!(
             range_of(&LogState { start: Offset(10), ..at(5) }),
             (10, 30, 100, 200, false),
-            "a checkpoint before the log start is ignored"
+            "a checkpoint before the log start should be ignored"
         );
     }
 
     #[test]
     fn only_whole_segments_below_the_last_stable_offset_are_cleanable() {
         let stable = |offset| LogState { last_stable: Offset(offset), ..state() };
-        assert_eq!(range_of(&stable(29)), (0, 20, 0, 200, false), "only whole segments");
+        assert_eq!(range_of(&stable(29)), (0, 20, 0, 200, false), "only whole segments should be cleanable");
         assert_eq!(range_of(&stable(20)), (0, 20, 0, 200, false));
         assert_eq!(range_of(&stable(3)), (0, 0, 0, 0, false));
         let after_stable = LogState { checkpoint: Some(Offset(20)), ..stable(3) };
@@ -178,7 +178,7 @@ mod tests {
     fn the_compaction_lag_has_a_minimum_and_a_maximum() {
         let min = |lag| LogState { min_lag_ms: lag, ..state() };
         assert_eq!(range_of(&min(7_001)), (0, 30, 0, 300, false));
-        assert_eq!(range_of(&min(7_002)), (0, 20, 0, 200, false), "the segment with a time of 2999 is too young");
+        assert_eq!(range_of(&min(7_002)), (0, 20, 0, 200, false), "the segment with timestamp 2999 should be too new");
         assert_eq!(range_of(&min(20_000)), (0, 0, 0, 0, false));
         let max = |lag| LogState { max_lag_ms: lag, checkpoint: Some(Offset(10)), ..state() };
         assert_eq!(range_of(&max(8_999)), (10, 30, 100, 200, true));

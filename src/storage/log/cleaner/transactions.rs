@@ -1,4 +1,4 @@
-//! The transactions at the cleaner's position in a log, and the markers that are still needed
+//! Tracks which transactions are open at the cleaner's position in a log, and which markers are still needed
 //! (`CleanedTransactionMetadata`).
 
 use std::collections::{BTreeMap, BTreeSet};

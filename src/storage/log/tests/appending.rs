@@ -82,7 +82,7 @@ fn segments_roll_by_size_by_time_and_by_index_size() {
     assert_eq!(
         rolled(by_time.clone(), NOW.plus_ms(1010)),
         2,
-        "by the first batch's largest timestamp, not by the clock"
+        "the segment's age should be measured by batch timestamps, not by the clock"
     );
     assert_eq!(rolled(LogConfig { segment_index_bytes: 24, ..large }, NOW), 2);
     let compacted = LogConfig { compact: true, max_compaction_lag_ms: 10, segment_ms: 1000, ..by_time };
@@ -140,11 +140,11 @@ fn a_closed_log_rejects_appends() {
     log.close().unwrap();
     let error = log.append_as_leader(&plain(&["b"], NOW), EPOCH, NOW).unwrap_err();
     assert_eq!(error.code(), ErrorCode::KafkaStorageError);
-    assert_eq!(records(&log, Offset(0), 100), [(0, "a".to_owned())], "reads still succeed");
+    assert_eq!(records(&log, Offset(0), 100), [(0, "a".to_owned())], "reads should still succeed");
 }
 
 #[test]
-fn a_follower_accepts_more_than_segment_bytes() {
+fn a_follower_accepts_a_batch_larger_than_a_segment() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (leader, follower) = (unclean(&from, small()), unclean(&to, LogConfig { segment_bytes: 100, ..small() }));
     for _ in 0..2 {

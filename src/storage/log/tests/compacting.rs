@@ -26,9 +26,9 @@ fn compaction_retains_the_last_record_of_each_key() {
     log.roll(NOW).unwrap();
     put(&log, &[("a", "3")]);
     assert!(compact(&log, NOW));
-    assert_eq!(one_line(&log), "1:b=1 2:a=2 3:c=1 4:a=3", "the active segment is not compacted");
+    assert_eq!(one_line(&log), "1:b=1 2:a=2 3:c=1 4:a=3", "the active segment should not be compacted");
     assert_eq!((log.cleaner_checkpoint(), log.end_offset()), (Some(Offset(4)), Offset(5)));
-    assert!(!compact(&log, NOW), "nothing is dirty");
+    assert!(!compact(&log, NOW), "no second compaction should be due");
     log.roll(NOW).unwrap();
     assert!(compact(&log, NOW));
     assert_eq!(one_line(&log), "1:b=1 3:c=1 4:a=3");
@@ -42,8 +42,8 @@ fn small_segments_are_merged_and_offsets_are_kept() {
     let (before, segments, all) = (table(&log), log.segment_count(), read_contents(&log, Offset(0), 1 << 20));
     assert!(segments > 8, "{segments}");
     let cleaning = begin(&log, SETTINGS, NOW).unwrap();
-    assert!(log.begin_cleaning(cleaning.range(), SETTINGS, NOW).is_none(), "one compaction at a time");
-    assert!(finish(cleaning).unwrap() > 20, "in small steps");
+    assert!(log.begin_cleaning(cleaning.range(), SETTINGS, NOW).is_none(), "only one compaction should run at a time");
+    assert!(finish(cleaning).unwrap() > 20, "the compaction should take many small steps");
     assert_eq!(table(&log), before);
     let after = read_contents(&log, Offset(0), 1 << 20);
     assert!(after.len() == 10 && after.iter().all(|record| all.contains(record)), "{after:?}");
@@ -57,12 +57,12 @@ fn small_segments_are_merged_and_offsets_are_kept() {
     assert_eq!(log.offset_for_timestamp(NOW).unwrap().unwrap().1, Offset(190));
     assert!(log.files_to_remove() > 0 && left_over(dir.path()).is_empty());
     assert!(log.remove_due_files(NOW.plus_ms(60_000)).unwrap() > 0);
-    // A second round, with most records in few segments.
+    // A second compaction merges the small segments that the first one left.
     fill(&log, 100);
     let before = table(&log);
     assert!(compact(&log, NOW) && !compact(&log, NOW));
     assert_eq!((table(&log), read_contents(&log, Offset(0), 1 << 20).len()), (before, 10));
-    assert!(log.segment_count() < segments + 3, "compacted segments are merged: {}", log.segment_count());
+    assert!(log.segment_count() < segments + 3, "compacted segments should be merged: {}", log.segment_count());
 }
 
 #[test]
@@ -96,12 +96,12 @@ fn a_small_offset_map_takes_several_compactions() {
     let mut upto = Offset(0);
     while let Some(cleaning) = begin(&log, tiny, NOW) {
         assert!(finish(cleaning).unwrap() > 1);
-        assert!(log.cleaner_checkpoint().unwrap() > upto, "every compaction makes progress");
+        assert!(log.cleaner_checkpoint().unwrap() > upto, "every compaction should make progress");
         upto = log.cleaner_checkpoint().unwrap();
         assert_eq!(table(&log), expected);
         rounds += 1;
     }
-    assert_eq!((rounds, upto, log.end_offset()), (50, Offset(200), Offset(200)), "four keys per compaction");
+    assert_eq!((rounds, upto, log.end_offset()), (50, Offset(200), Offset(200)), "each round should map four keys");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_range_from_before_a_truncation_is_not_compacted() {
     assert!(range.first_uncleanable > Offset(70));
     log.truncate_to(Offset(70), NOW).unwrap();
     assert!(log.begin_cleaning(range, SETTINGS, NOW).is_none());
-    assert!(compact(&log, NOW), "the next range is valid");
+    assert!(compact(&log, NOW), "a range computed after the truncation should be compacted");
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn idempotent_producers_continue_after_a_compaction() {
 }
 
 #[test]
-fn changes_of_the_log_abort_a_compaction() {
+fn truncating_closing_deleting_or_moving_the_log_aborts_a_compaction() {
     type Disturb = fn(&Log, &tempfile::TempDir);
     let disturbances: [(&str, Disturb); 5] = [
         ("truncated", |log, _| assert!(log.truncate_to(Offset(70), NOW).unwrap())),
@@ -305,7 +305,7 @@ fn a_truncation_lowers_the_cleaner_checkpoint() {
     assert_eq!(log.cleaner_checkpoint(), Some(Offset(120)));
     log.truncate_to(Offset(115), NOW).unwrap();
     let active = log.cleaner_checkpoint().unwrap();
-    assert!(active < Offset(115), "the active segment is dirty: {active}");
+    assert!(active < Offset(115), "the whole active segment should be dirty: {active}");
     log.truncate_fully_and_start_at(Offset(7), NOW).unwrap();
     assert_eq!(log.cleaner_checkpoint(), Some(Offset(7)));
 }

@@ -11,7 +11,8 @@ use super::kit::*;
 use crate::log::segment_files::SegmentFiles;
 use crate::log::{CleanError, CleanStep, Cleaning, Log, LogConfig, StorageError};
 
-/// Keys and transactions in several segments, all below the high watermark. The first two segments are compacted.
+/// Creates a log of several segments with keyed records and transactions, all below the high watermark. Its oldest
+/// records have been compacted once.
 fn filled(dir: &tempfile::TempDir) -> Arc<Log> {
     let log = fresh(dir);
     for n in 0..40 {
@@ -55,7 +56,7 @@ fn committed(log: &Log) -> Vec<(String, String)> {
     for (offset, record) in read_contents(log, log.start_offset(), 1 << 20) {
         let Some((key, value)) = record.split_once('=') else { continue };
         let is_aborted = aborted.iter().any(|txn| {
-            // The producer of these records only aborts.
+            // Only producer 1 writes the value "aborted", and it aborts all its transactions.
             value == "aborted" && (txn.first_offset.0..=txn.last_offset.0).contains(&offset)
         });
         if !is_aborted {
@@ -77,10 +78,10 @@ fn survives(dir: &Path, before: &Log, expected: &[(String, String)], when: &str)
         let bases: Vec<_> = log.segments.read().iter().map(|segment| (segment.base, segment.size())).collect();
         assert!(bases.windows(2).all(|pair| pair[0].0 < pair[1].0), "{when}: {bases:?}");
         let offsets: Vec<i64> = read_contents(&log, Offset(0), 1 << 20).iter().map(|(offset, _)| *offset).collect();
-        assert!(offsets.windows(2).all(|pair| pair[0] < pair[1]), "{when}: each offset once");
+        assert!(offsets.windows(2).all(|pair| pair[0] < pair[1]), "{when}: offsets should strictly increase");
         if round == 1 {
             compact(&log, NOW);
-            assert_eq!(committed(&log), expected, "{when}, compacted after it");
+            assert_eq!(committed(&log), expected, "{when}, then compacted again");
             log.close().unwrap();
         }
     }
@@ -122,7 +123,7 @@ fn a_crash_while_segments_are_copied_loses_nothing() {
     assert_eq!(committed(&log), expected);
 }
 
-/// Runs a compaction while a directory blocks the rename to `name`. Returns false if nothing was renamed to it.
+/// Runs a compaction while a directory blocks the rename to `name`. Returns whether that made the compaction fail.
 fn obstructed(name: &str, shape: &(LogConfig, Option<u64>)) -> bool {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
@@ -136,7 +137,7 @@ fn obstructed(name: &str, shape: &(LogConfig, Option<u64>)) -> bool {
         Err(error) => assert!(matches!(error, CleanError::Storage(StorageError::Io(_))), "{name}: {error:?}"),
     }
     removed.unwrap();
-    assert!(log.failure().is_some(), "a half renamed log must be offline");
+    assert!(log.failure().is_some(), "the log should be offline after a failed swap");
     survives(dir.path(), &log, &expected, name);
     true
 }
@@ -172,13 +173,13 @@ fn a_crash_while_swap_files_are_renamed_loses_nothing() {
         let new = bases(&log).into_iter().filter(|base| *base != active);
         let names: Vec<String> = new.flat_map(|base| SegmentFiles::names(Offset(base), "")).collect();
         assert_eq!(names.len() > 4, shape.1.is_some());
-        // The state after this many renames.
+        // Recreate the state in which only the first `done` files have lost their `.swap` suffix.
         for done in 0..names.len() {
             let dir = copy(dir.path());
             for name in names.iter().skip(done).filter(|name| host::fs::exists(dir.path().join(name))) {
                 host::fs::rename(dir.path().join(name), dir.path().join(format!("{name}.swap"))).unwrap();
             }
-            survives(dir.path(), &log, &expected, &format!("{done} of the names"));
+            survives(dir.path(), &log, &expected, &format!("after {done} renames"));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Random histories with compactions, compared with the written records.
+//! Runs random sequences of log operations, including compactions, and checks reads against the records written.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ const PRODUCERS: usize = 3;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Appends a batch of a producer: keys, each with a value of this length, or a tombstone.
+    /// Appends a batch from a producer. Each record is given as a key and a value length, or `None` for a tombstone.
     Write(usize, Vec<(u8, Option<u8>)>),
     /// Sends the last batch of a producer again.
     Retry(usize),

@@ -11,7 +11,7 @@ use replication::validate::{Rules, validate};
 use super::kit::*;
 use crate::log::{CleanError, CleanStep, CleanerConfig, Cleaning, Log, LogAppendInfo, LogConfig, OpenOptions};
 
-/// Small segments, and a compaction is always due.
+/// A configuration with small segments, in which any dirty sealed segment makes a compaction due.
 pub(super) fn compacted() -> LogConfig {
     LogConfig { compact: true, delete: false, min_cleanable_ratio: 0.0, delete_retention_ms: 1000, ..small() }
 }
@@ -78,7 +78,7 @@ pub(super) fn read_contents(log: &Log, mut from: Offset, max: usize) -> Vec<(i64
         for batch in Batches::new(&bytes) {
             let batch = batch.unwrap();
             batch.check_crc().unwrap();
-            assert!(batch.last_offset() >= from, "a batch that was read before");
+            assert!(batch.last_offset() >= from, "a read should not return a batch that ends below its offset");
             let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or(b"-")).into_owned();
             if batch.count() == 0 {
                 found.push((batch.last_offset().0, "empty".to_owned()));

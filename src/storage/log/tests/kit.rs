@@ -60,7 +60,7 @@ pub(super) fn append(log: &Log, values: &[&str]) -> LogAppendInfo {
     appended
 }
 
-/// Reads all records from `from` on with fetch size `max`, with their offsets.
+/// Reads all records from `from` on, with fetch size `max`. Returns their offsets and values.
 pub(super) fn records(log: &Log, mut from: Offset, max: usize) -> Vec<(i64, String)> {
     let mut found = Vec::new();
     loop {
@@ -70,7 +70,7 @@ pub(super) fn records(log: &Log, mut from: Offset, max: usize) -> Vec<(i64, Stri
         }
         let bytes = slice.read_all().unwrap();
         for batch in Batches::new(&bytes) {
-            let batch = batch.expect("whole batches only");
+            let batch = batch.expect("a slice should contain only whole batches");
             batch.check_crc().unwrap();
             for record in payload(&batch, 1 << 20).unwrap().records() {
                 let record = record.unwrap();

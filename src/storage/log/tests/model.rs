@@ -1,4 +1,4 @@
-//! Random histories, compared with a list of records.
+//! Runs random sequences of operations on a log, and compares the log with a plain list of records.
 
 use model::batch::BatchSettings;
 use model::{LeaderEpoch, Offset};

@@ -1,4 +1,5 @@
-//! Power cuts in random histories of a whole log manager: every restart succeeds, and no synced record is lost.
+//! Cuts the power during random sequences of operations (histories) on a log manager. Every restart must succeed, and
+//! no synced record may be lost.
 //!
 //! [`host::fs::power`] creates the states that a power cut can leave. `SEEDS=17..18 cargo test -p storage power`
 //! repeats one history.
@@ -49,10 +50,11 @@ struct World {
     disk: Arc<Disk>,
     logs: Option<LogManager>,
     now: Timestamp,
-    /// The number of the last step, and a random bit: if it is 0, a truncation is followed by a write to the same log.
+    /// The number that selected the last operation in `step`, and a random bit. If that operation was a truncation and
+    /// the bit is 0, the next one writes to the same log.
     last: Option<(u64, u64)>,
     name: &'static str,
-    /// The topics in the metadata, which is changed before the logs.
+    /// The topics in the simulated cluster metadata. A topic is added or removed here before its log is.
     topics: BTreeMap<TopicPartition, (TopicId, ExpectedLog)>,
     /// The number of log directories, and the assigned directory of each moved log.
     dirs: u64,

@@ -23,14 +23,14 @@ fn a_read_respects_its_limits() {
     let read = |from: i64, max: u32, upto: i64, min_one: bool| {
         log.read(Offset(from), max as usize, Offset(upto), min_one).unwrap()
     };
-    assert_eq!(offsets(&read(7, 1 << 20, 250, false)), (5, 250), "starts with the batch that contains the offset");
-    assert_eq!(offsets(&read(7, one * 3 + 7, 250, false)), (5, 20), "whole batches only");
+    assert_eq!(offsets(&read(7, 1 << 20, 250, false)), (5, 250), "the read should start with the batch of offset 7");
+    assert_eq!(offsets(&read(7, one * 3 + 7, 250, false)), (5, 20), "only whole batches should be read");
     assert_eq!(read(7, one * 3 + 7, 250, false).next_offset, Offset(20));
-    assert_eq!(offsets(&read(100, one - 1, 250, true)), (100, 105), "the first batch may exceed the limit");
+    assert_eq!(offsets(&read(100, one - 1, 250, true)), (100, 105), "an oversized first batch should be returned");
     let none = read(100, one - 1, 250, false);
     assert!(none.first_batch_larger_than_max && none.len == 0);
-    assert_eq!(offsets(&read(100, 1 << 20, 130, false)), (100, 130), "no batch at or after the bound");
-    assert_eq!(offsets(&read(100, 1 << 20, 133, false)), (100, 130), "no batch that ends after the bound");
+    assert_eq!(offsets(&read(100, 1 << 20, 130, false)), (100, 130), "the read should stop at `upto`");
+    assert_eq!(offsets(&read(100, 1 << 20, 133, false)), (100, 130), "a batch that spans `upto` should be omitted");
     assert_eq!(read(100, 1 << 20, 100, true).len, 0);
     assert_eq!(read(250, 1 << 20, 250, true).len, 0);
     assert!(matches!(log.read(Offset(251), 1, Offset(251), true), Err(ReadError::OutOfRange { .. })));
@@ -55,7 +55,7 @@ fn no_record_is_skipped_at_the_end_of_a_segment() {
 }
 
 #[test]
-fn the_high_watermark_only_rises_up_to_the_log_end_offset() {
+fn setting_the_high_watermark_neither_lowers_it_nor_exceeds_the_log_end_offset() {
     let dir = tempfile::tempdir().unwrap();
     let log = unclean(&dir, small());
     append(&log, &["a", "b", "c"]);
@@ -77,7 +77,7 @@ fn reads_continue_after_a_gap() {
         );
         log.append_as_follower(&sent, LeaderEpoch(100), NOW).unwrap();
     }
-    assert_eq!(log.segment_count(), 2, "a too large relative offset rolls a segment");
+    assert_eq!(log.segment_count(), 2, "a relative offset beyond 31 bits should roll a new segment");
     let found: Vec<i64> = records(&log, Offset(1), 1).into_iter().map(|(offset, _)| offset).collect();
     assert_eq!(found, [3, 1000, 5_000_000_000]);
     assert_eq!(log.read(Offset(1001), 10, Offset(4_000_000_000), true).unwrap().len, 0);

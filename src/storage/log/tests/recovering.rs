@@ -89,7 +89,7 @@ fn an_incomplete_batch_at_the_end_is_truncated() {
         assert_eq!(log.end_offset(), Offset(118), "{cut_at}");
         assert_eq!(records(&log, Offset(100), 1000), all[100..118]);
         assert_eq!(file.len().unwrap(), start);
-        // Garbage, or zeros, as a file system can leave them after a crash.
+        // Fill the rest of the batch with garbage or zeros, as a file system may do in a crash.
         file.write_all_at(&vec![(cut_at % 2 * 0xa5) as u8; (len - cut_at) as usize], cut_at).unwrap();
         let rest = (cut_at - start) as usize;
         file.write_all_at(&whole[start as usize..start as usize + rest], start).unwrap();
@@ -110,12 +110,12 @@ fn recovery_truncates_the_log_at_the_first_corrupt_batch() {
     bytes[300] ^= 1;
     File::open_rw(&path).unwrap().write_all_at(&bytes, 0).unwrap();
     let options = OpenOptions { recovery_point: Offset(100), ..OpenOptions::new(dir.path(), small()) };
-    assert_eq!(Log::open(options, NOW).unwrap().end_offset(), Offset(120), "flushed segments are not recovered");
+    assert_eq!(Log::open(options, NOW).unwrap().end_offset(), Offset(120), "recovery should skip flushed segments");
     let log = unclean(&dir, small());
     let end = log.end_offset();
     assert!(end > second && end.0 < second.0 + 8, "{end}");
     assert_eq!((log.segment_count(), records(&log, Offset(0), 100).len() as i64), (2, end.0));
-    assert_eq!(log.files_to_remove(), 3, "the files of the third segment");
+    assert_eq!(log.files_to_remove(), 3, "the files of the third segment should await removal");
 }
 
 #[test]
@@ -230,7 +230,7 @@ fn a_flush_advances_the_recovery_point() {
     assert!(!log.flush_if_due(NOW).unwrap());
     assert!(log.flush_sealed().unwrap());
     let sealed = log.recovery_point();
-    assert!(sealed > Offset(90) && sealed < Offset(120), "sealed segments are flushed in the background: {sealed}");
+    assert!(sealed > Offset(90) && sealed < Offset(120), "only the sealed segments should be flushed: {sealed}");
     assert!(!log.flush_sealed().unwrap());
     log.flush(Offset(120)).unwrap();
     assert_eq!(log.recovery_point(), Offset(120));
@@ -253,7 +253,7 @@ fn the_recovery_point_waits_for_concurrent_flushes() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
     std::thread::scope(|scope| {
-        // Another flush is running, and has taken over the sync of the leader epochs and the directory.
+        // Simulate a running flush that has taken over the sync of the leader epochs and the directory.
         let flushing = log.flushing.lock();
         let unsynced = log.writer.lock().take_unsynced();
         assert!(unsynced.epochs && unsynced.files);

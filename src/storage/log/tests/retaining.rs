@@ -17,7 +17,7 @@ fn filled(dir: &tempfile::TempDir, config: LogConfig, count: i64) -> Log {
 fn retention_by_size_deletes_only_committed_segments() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir, LogConfig { retention_bytes: 3000, retention_ms: -1, ..small() }, 200);
-    assert_eq!(log.enforce_retention(NOW).unwrap(), 0, "the high watermark is 0");
+    assert_eq!(log.enforce_retention(NOW).unwrap(), 0, "nothing should be deleted while the high watermark is 0");
     let second = log.read(Offset(0), 1 << 20, log.end_offset(), true).unwrap().next_offset;
     log.set_high_watermark(second);
     assert_eq!(log.enforce_retention(NOW).unwrap(), 1);
@@ -28,7 +28,7 @@ fn retention_by_size_deletes_only_committed_segments() {
     assert_eq!(
         log.end_offset_for_epoch(LeaderEpoch(0)),
         (LeaderEpoch(0), log.start_offset()),
-        "the leader epochs start there too"
+        "the leader epoch cache should start at the new log start offset"
     );
     assert_eq!(records(&log, log.start_offset(), 1000).len() as i64, 200 - log.start_offset().0);
 }
@@ -43,7 +43,7 @@ fn retention_by_time_deletes_even_the_active_segment() {
     assert_eq!(log.enforce_retention(Timestamp(1030)).unwrap(), 1);
     assert_eq!(log.enforce_retention(NOW).unwrap(), count - 1);
     assert_eq!((log.start_offset(), log.end_offset(), log.size()), (Offset(100), Offset(100), 0));
-    assert_eq!(log.enforce_retention(NOW).unwrap(), 0, "an empty segment stays");
+    assert_eq!(log.enforce_retention(NOW).unwrap(), 0, "an empty active segment should not be deleted");
     assert!(names(&dir).iter().any(|name| name.ends_with(".log.deleted")));
     assert!(log.remove_due_files(Timestamp(1500)).unwrap() == 0 && log.files_to_remove() > 0);
     log.remove_due_files(NOW.plus_ms(500)).unwrap();
@@ -66,7 +66,7 @@ fn delete_records_raises_the_log_start_offset() {
     assert_eq!(log.start_offset(), Offset(77));
     let before = log.segment_count();
     let gone = log.enforce_retention(NOW).unwrap();
-    assert!(gone > 0 && gone == before - log.segment_count(), "segments below the log start offset are deleted");
+    assert!(gone > 0 && gone == before - log.segment_count(), "segments below the start offset should be deleted");
     assert_eq!(records(&log, Offset(77), 100).first().unwrap().0, 77);
     log.close().unwrap();
     let options = OpenOptions { clean: true, log_start: Offset(77), ..OpenOptions::new(dir.path(), config) };

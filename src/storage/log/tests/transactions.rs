@@ -20,8 +20,8 @@ fn end(log: &Log, id: i64, commit: bool) {
     log.append_as_leader(&validate(&bytes, &rules, NOW).unwrap(), EPOCH, NOW).unwrap();
 }
 
-/// Appends for the producers A, B and C, by offset: 0: A, 1: B, 2: A, 3: A aborts, 4: C, 5: B commits, 6: C aborts, 7:
-/// plain
+/// Appends three interleaved transactions. Producer 1 writes offsets 0 and 2, and aborts at 3. Producer 2 writes offset
+/// 1 and commits at 5. Producer 3 writes offset 4 and aborts at 6. Offset 7 is not transactional.
 fn append_transactions(log: &Log) {
     for (id, sequence) in [(1, 0), (2, 0), (1, 1)] {
         write(log, id, sequence);
@@ -49,13 +49,13 @@ fn an_open_transaction_limits_the_last_stable_offset() {
     let producer = ProducerIdAndEpoch { id: ProducerId(1), epoch: ProducerEpoch(0) };
     assert_eq!(log.start_verification(producer, Sequence(1), true, NOW), Ok(TransactionCheck::Ongoing));
     end(&log, 1, true);
-    assert_eq!(log.last_stable_offset(), Offset(1), "the marker is not replicated yet");
+    assert_eq!(log.last_stable_offset(), Offset(1), "the LSO should not advance until the marker is replicated");
     log.set_high_watermark(Offset(4));
     assert_eq!(log.last_stable_offset(), Offset(4));
 }
 
 #[test]
-fn aborted_transactions_are_found_also_after_a_restart() {
+fn aborted_transactions_are_found_before_and_after_a_restart() {
     let expected = [(1, 0, 3, 1), (3, 4, 6, 7)];
     for config in [LogConfig::default(), LogConfig { segment_bytes: 90, ..LogConfig::default() }] {
         let dir = tempfile::tempdir().unwrap();
@@ -63,7 +63,7 @@ fn aborted_transactions_are_found_also_after_a_restart() {
         append_transactions(&log);
         let ask = |log: &Log| {
             assert_eq!(aborted(log, 0, 8), expected);
-            assert_eq!(aborted(log, 0, 1), expected[..1], "its marker is after the range");
+            assert_eq!(aborted(log, 0, 1), expected[..1], "a transaction that ends after the range should be found");
             assert_eq!(aborted(log, 4, 8), expected[1..]);
             assert_eq!(aborted(log, 7, 8), []);
             let slice = log.read(Offset(5), 1, log.end_offset(), true).unwrap();
@@ -78,7 +78,7 @@ fn aborted_transactions_are_found_also_after_a_restart() {
         ask(&log);
         log.truncate_to(Offset(6), NOW).unwrap();
         assert_eq!(aborted(&log, 0, 8), expected[..1]);
-        assert_eq!(log.last_stable_offset(), Offset(4), "a transaction with a truncated marker is open again");
+        assert_eq!(log.last_stable_offset(), Offset(4), "truncating a marker should reopen its transaction");
     }
 }
 
@@ -86,7 +86,7 @@ fn aborted_transactions_are_found_also_after_a_restart() {
 fn readers_do_not_open_a_transaction_index_before_it_exists() {
     let dir = tempfile::tempdir().unwrap();
     let log = unclean(&dir, small());
-    // Without its directory, the append stops just before it creates the file.
+    // Remove the directory, so that `add_aborted` fails to create the `.txnindex` file.
     host::fs::remove_dir_all(dir.path()).unwrap();
     let txn = crate::log::AbortedTxn {
         producer_id: ProducerId(1),

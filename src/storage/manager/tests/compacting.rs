@@ -52,7 +52,7 @@ fn the_log_with_the_highest_dirty_ratio_is_compacted_first() {
     }
     half.roll(now()).unwrap();
     filled(&logs, "all", 3, compacted(true));
-    assert_eq!(compact(&logs).as_deref(), Some("all-0"), "all of it is dirty");
+    assert_eq!(compact(&logs).as_deref(), Some("all-0"), "the entirely dirty log should be compacted first");
     assert_eq!(compact(&logs).as_deref(), Some("half-0"));
     assert_eq!(compact(&logs), None);
     assert_eq!(written(root.path()), [("all-0".to_owned(), 3), ("half-0".to_owned(), 17)]);
@@ -112,7 +112,7 @@ fn a_log_below_the_dirty_ratio_is_not_compacted() {
     log.roll(now()).unwrap();
     log.set_config(LogConfig { min_cleanable_ratio: 1.0, max_compaction_lag_ms: 1000, ..compacted(false) });
     assert!(logs.clean_filthiest(SETTINGS, now().plus_ms(500)).is_none());
-    assert!(logs.clean_filthiest(SETTINGS, now().plus_ms(2000)).is_some(), "it has waited long enough");
+    assert!(logs.clean_filthiest(SETTINGS, now().plus_ms(2000)).is_some(), "max.compaction.lag.ms should apply");
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn an_uncleanable_log_does_not_block_the_others() {
     let path = root.path().join("0/bad-0/00000000000000000000.log");
     host::fs::File::open_rw(path).unwrap().write_all_at(&[0xff], 65).unwrap();
     let done: Vec<_> = std::iter::from_fn(|| compact(&logs)).collect();
-    assert_eq!(done, ["bad-0", "good-0"], "each log once");
+    assert_eq!(done, ["bad-0", "good-0"], "each log should be chosen once");
     assert!(logs.get(&at("bad", 0)).unwrap().is_cleaning_blocked());
     assert!(!logs.has_offline());
     assert_eq!(written(root.path()), [("good-0".to_owned(), 3)]);
@@ -151,10 +151,10 @@ fn a_deleted_topic_is_removed_from_the_cleaner_checkpoint() {
     logs.get(&at("t", 0)).unwrap().roll(now()).unwrap();
     logs.get(&at("t", 0)).unwrap().set_config(LogConfig { min_cleanable_ratio: 0.0, ..compacted(false) });
     let mut job = logs.clean_filthiest(SETTINGS, now()).unwrap();
-    assert!(logs.clean_filthiest(SETTINGS, now()).is_none(), "one compaction at a time");
+    assert!(logs.clean_filthiest(SETTINGS, now()).is_none(), "a log being compacted should not be chosen again");
     logs.delete(&at("t", 0)).unwrap();
     assert_eq!(logs.clean_step(&mut job), None);
-    assert!(!job.has_failed(), "an aborted compaction needs no backoff");
+    assert!(!job.has_failed(), "an aborted compaction should not count as failed");
     assert!(!logs.has_offline());
     logs.tick(now());
     assert_eq!(written(root.path()), []);
@@ -183,7 +183,7 @@ fn the_cleaner_deletes_old_segments_of_compacted_logs() {
     let (both, kept) = (filled(&logs, "both", 3, config(true)), filled(&logs, "kept", 3, config(false)));
     let later = now().plus_ms(400_000);
     logs.tick(later);
-    assert_eq!(both.start_offset(), Offset(0), "not deleted by the housekeeping");
+    assert_eq!(both.start_offset(), Offset(0), "housekeeping should not apply retention to a compacted log");
     logs.delete_from_compacted(later);
     assert_eq!((both.start_offset(), kept.start_offset()), (Offset(3), Offset(0)));
 }

@@ -38,7 +38,7 @@ fn checked(bytes: &Bytes, origin: AppendOrigin) -> Validated {
     validate(bytes, &Rules { origin, ..Rules::default() }, now()).unwrap()
 }
 
-/// Appends a batch with one record. Every third one is in a transaction, and every ninth is a marker that ends it.
+/// Appends a batch with one record. Every third batch is transactional, and every ninth is a transaction marker.
 fn write(log: &Log, n: i64) -> Result<(), crate::log::AppendError> {
     let (id, epoch) = (ProducerId(n % 3), LeaderEpoch((n / 20) as i32));
     let validated = if n % 9 == 8 {
@@ -70,10 +70,10 @@ fn read_all(log: &Log, max: usize) -> Result<Vec<u8>, ReadError> {
             return Ok(all);
         }
         all.extend_from_slice(&slice.read_all()?);
-        assert!(slice.next_offset > from, "a read makes no progress at {from}");
+        assert!(slice.next_offset > from, "a read should make progress at {from}");
         from = slice.next_offset;
     }
-    panic!("a reader never comes to the end");
+    panic!("the reader did not reach the end of the log");
 }
 
 struct Node {
@@ -124,11 +124,11 @@ impl Node {
         // Commit all records, as a leader without followers would.
         self.logs.all().iter().for_each(|(_, log)| log.set_high_watermark(log.end_offset()));
         for at in self.neighbours.keys() {
-            self.logs.get(at).expect("a neighbour").pause_cleaning();
+            self.logs.get(at).expect("an undamaged partition should load").pause_cleaning();
         }
     }
 
-    /// Flips a random bit in a file of the first partition; returns where.
+    /// Flips a random bit in a file of the first partition; returns the file name and the position.
     fn flip(&self, dice: &mut Dice) -> String {
         let files = host::fs::list_dir(self.root.path().join("0/t-0")).unwrap();
         // Restrict half of the flips to `.log` files, which the other files outnumber.
@@ -161,12 +161,12 @@ impl Node {
         let Some(log) = self.logs.get(&at("t", 0)) else { return };
         for max in [1, 300, 5000] {
             if let Ok(read) = read_all(&log, max) {
-                assert!(read == self.content, "{} of {} bytes", read.len(), self.content.len());
+                assert!(read == self.content, "content differs: read {} of {} bytes", read.len(), self.content.len());
             }
         }
     }
 
-    /// Reads and changes the corrupt partition in every way.
+    /// Runs every kind of read and write on the corrupt partition.
     fn use_corrupt(&self, dice: &mut Dice) {
         let Some(log) = self.logs.get(&at("t", 0)) else {
             let again = self.logs.get_or_create(&at("t", 0), self.ids[&at("t", 0)], None, &settings(self.compact));
@@ -192,7 +192,7 @@ impl Node {
         for _ in 0..3 {
             let Some(mut job) = self.logs.clean_filthiest(CLEANER, now()) else { break };
             for step in 0.. {
-                assert!(step < 10_000, "a compaction never ends");
+                assert!(step < 10_000, "the compaction should finish");
                 if self.logs.clean_step(&mut job).is_none() {
                     break;
                 }
@@ -219,9 +219,9 @@ impl Node {
             if log.append_as_follower(&bytes, LeaderEpoch(100), now()).is_err() {
                 return;
             }
-            assert!(log.end_offset() > before, "the append made no progress, without an error");
+            assert!(log.end_offset() > before, "a successful append should advance the log end offset");
         }
-        panic!("a follower never comes to the end");
+        panic!("the follower did not reach the end of the log");
     }
 
     /// Copies the partition to the other log directory, up to the first error.
@@ -231,7 +231,7 @@ impl Node {
             self.logs.create_future_log(&partition, self.ids[&partition], &dir, &settings(self.compact)).unwrap();
         let current = self.logs.get(&partition).unwrap();
         for step in 0.. {
-            assert!(step < 10_000, "a move never ends");
+            assert!(step < 10_000, "the move should finish");
             match future.copy_from(&current, 700, now()) {
                 Ok(CopyStep::Copied(_)) => {}
                 Ok(CopyStep::CaughtUp | CopyStep::NotReady) | Err(_) => break,
@@ -293,7 +293,7 @@ fn ten(logs: &LogManager) -> (Arc<Log>, File, Vec<u64>) {
 
 #[test]
 fn a_corrupt_batch_header_fails_only_the_reads_that_reach_it() {
-    // The checksum does not cover these fields, or they decide where the next batch starts.
+    // Corrupt the magic byte, the batch length or the base offset. The checksum covers none of them.
     let magic = |start| (start + 16, [0xff].as_slice());
     let longer_than_the_segment = |start| (start + 9, [1].as_slice());
     let another_offset = |start| (start + 4, [9].as_slice());
@@ -352,11 +352,11 @@ fn a_log_that_cannot_be_opened_is_offline_and_not_changed() {
     logs.shutdown(BrokerEpoch(1));
     host::fs::write_atomically(dir.join("partition.metadata"), &good).unwrap();
     let logs = open(root.path(), 1);
-    assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(1), "the log is complete after the repair");
+    assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(1), "the repaired log should be complete");
     logs.shutdown(BrokerEpoch(1));
     host::fs::write_atomically(dir.join("partition.metadata"), b"").unwrap();
     let logs = open(root.path(), 1);
-    assert!(logs.delete(&at("t", 0)).unwrap(), "its topic is deleted");
+    assert!(logs.delete(&at("t", 0)).unwrap(), "an unopened log should be deletable");
     assert_eq!(partitions(&root.path().join("0")), ["t-0.*-delete", "t-1"]);
     assert!(make(&logs, &at("t", 0)).0.end_offset() == Offset(0));
 }
@@ -375,7 +375,7 @@ fn the_checksum_of_a_large_batch_is_checked_before_it_is_read() {
     log.set_high_watermark(log.end_offset());
     log.roll(now()).unwrap();
     let compact = || {
-        let mut job = logs.clean_filthiest(CLEANER, now()).expect("it is dirty");
+        let mut job = logs.clean_filthiest(CLEANER, now()).expect("the log should be due for compaction");
         while logs.clean_step(&mut job).is_some() {}
     };
     compact();
@@ -383,11 +383,11 @@ fn the_checksum_of_a_large_batch_is_checked_before_it_is_read() {
     assert_eq!(log.max_timestamp_offset().unwrap().map(|found| found.1), Some(Offset(0)));
     let dir = log.dir();
     let opened = || Log::open(crate::log::OpenOptions::new(&dir, config.clone()), now()).unwrap();
-    assert_eq!(opened().end_offset(), Offset(1), "the batch is complete");
+    assert_eq!(opened().end_offset(), Offset(1), "recovery should keep the intact batch");
     let file = File::open_rw(dir.join("00000000000000000000.log")).unwrap();
     file.write_all_at(&[8], 2 << 20).unwrap();
     assert_eq!(log.max_timestamp_offset().unwrap_err().code(), ErrorCode::CorruptMessage);
-    assert_eq!(opened().end_offset(), Offset(0), "recovery truncates the corrupt batch");
+    assert_eq!(opened().end_offset(), Offset(0), "recovery should truncate the corrupt batch");
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn many_logs_are_created_at_once_and_spread_over_directories() {
     let made = logs.get_or_create_all(specs("new", id, 98));
     assert!(made.iter().all(|log| log.as_ref().unwrap().topic_id() == Some(id)));
     assert_eq!(by_directory(&logs), [33, 33, 33]);
-    // New partitions of an existing topic, together with existing ones.
+    // Request the topic's existing partitions and three new ones in one call.
     let more = logs.get_or_create_all(specs("new", id, 101));
     assert!(made.iter().zip(&more).all(|(before, now)| Arc::ptr_eq(before.as_ref().unwrap(), now.as_ref().unwrap())));
     append(more[100].as_ref().unwrap());
@@ -37,7 +37,7 @@ fn many_logs_are_created_at_once_and_spread_over_directories() {
     let logs = LogManager::open(config(root.path(), 3), now()).unwrap();
     let is_stray = |at: &TopicPartition, found| at.topic.as_str() == "new" && found != Some(id);
     let loaded = logs.load(|_| LogConfig::default(), is_stray, |_| None, now()).unwrap();
-    assert_eq!((loaded.logs, loaded.strays), (102, 0), "each directory has the topic id");
+    assert_eq!((loaded.logs, loaded.strays), (102, 0), "every new log should have its topic id on disk");
     assert_eq!(logs.get(&at("new", 100)).unwrap().end_offset(), Offset(1));
 }
 
@@ -46,13 +46,13 @@ fn cordoned_directories_get_no_new_logs_unless_all_are_cordoned() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 2);
     let paths: Vec<_> = logs.dirs().map(|dir| dir.path().to_owned()).collect();
-    assert!(logs.set_cordoned_dirs(&paths[..1]) && !logs.set_cordoned_dirs(&paths[..1]), "no change the second time");
+    assert!(logs.set_cordoned_dirs(&paths[..1]) && !logs.set_cordoned_dirs(&paths[..1]), "a repeat should be a no-op");
     assert_eq!(logs.cordoned_dirs(), [logs.dirs().next().unwrap().id()]);
     logs.get_or_create_all(specs("one", host::random::uuid(), 4));
     assert_eq!(by_directory(&logs), [4]);
     logs.set_cordoned_dirs(&paths);
     let made = logs.get_or_create_all(specs("none", host::random::uuid(), 1));
-    assert!(made[0].is_ok(), "the controller can assign it before it knows of the cordon");
+    assert!(made[0].is_ok(), "creation should succeed: the controller may not know of the cordon yet");
 }
 
 #[test]
@@ -63,5 +63,5 @@ fn logs_of_a_failed_directory_are_created_in_another_one() {
     let made = logs.get_or_create_all(specs("t", host::random::uuid(), 10));
     assert!(made.iter().all(|log| log.as_ref().is_ok_and(|log| !log.is_offline())), "{made:?}");
     assert_eq!((logs.offline_dirs().len(), by_directory(&logs)), (1, vec![10]));
-    assert!(!host::fs::exists(root.path().join("0")), "the missing directory is not created again");
+    assert!(!host::fs::exists(root.path().join("0")), "the missing directory should not be recreated");
 }

@@ -6,7 +6,7 @@ use host::fs::power::{Disk, Names};
 
 use super::*;
 
-/// Restarts after a SIGKILL. `ids` are the topics in the metadata.
+/// Restarts after a SIGKILL. `ids` lists the partitions in the metadata, with their topic ids.
 fn kill(root: &Path, logs: LogManager, ids: &[(TopicPartition, TopicId)]) -> LogManager {
     drop(logs);
     let logs = LogManager::open(config(root, 1), now()).unwrap();
@@ -48,7 +48,7 @@ fn many_recreated_topics_need_one_write_of_each_checkpoint() {
         || checkpoints::ALL.map(|name| std::fs::metadata(root.path().join("0").join(name)).map(|it| it.ino()).ok());
     let before = files();
     all.iter().for_each(|at| assert!(logs.delete(at).unwrap()));
-    assert_eq!(files(), before, "a deletion writes no checkpoint");
+    assert_eq!(files(), before, "a deletion should write no checkpoint");
     make(&logs, &all[0]);
     let after = files();
     assert_ne!(after, before);
@@ -69,7 +69,7 @@ fn a_truncation_lowers_the_checkpoints() {
     let all = || checkpoints::ALL.map(|name| on_disk(root.path(), name, &at));
     assert_eq!(all(), [Some(10), Some(7), Some(10), None]);
     log.truncate_to(Offset(8), now()).unwrap();
-    assert_eq!(all(), [Some(7), Some(7), Some(8), None], "the truncated segment will be recovered");
+    assert_eq!(all(), [Some(7), Some(7), Some(8), None], "the truncated segment should need recovery");
     log.truncate_fully_and_start_at(Offset(5), now()).unwrap();
     assert_eq!(all(), [Some(4), Some(5), Some(5), None]);
 }

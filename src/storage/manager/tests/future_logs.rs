@@ -72,7 +72,7 @@ fn a_future_log_replaces_the_current_one() {
     let log_move = LogMove::begin();
     let LogMove { logs, at, current, future, .. } = &log_move;
     assert_eq!(log_move.there(), [["t-0"], ["t-0.*-future"]]);
-    assert_eq!(future.copy_from(current, 1, now()).unwrap(), CopyStep::Copied(0), "it starts at the log start offset");
+    assert_eq!(future.copy_from(current, 1, now()).unwrap(), CopyStep::Copied(0), "step 1 should only set the start");
     let lags = |logs: &LogManager| -> Vec<(bool, i64)> {
         logs.describe().iter().flat_map(|dir| dir.logs.iter().map(|log| (log.is_future, log.offset_lag))).collect()
     };
@@ -83,8 +83,8 @@ fn a_future_log_replaces_the_current_one() {
     assert_eq!((range(future), bytes(future)), ((3, 10, 10), bytes(current)));
     current.increment_log_start_offset(Offset(4)).unwrap();
     catch_up(future, current);
-    assert_eq!((range(future), bytes(future)), ((4, 10, 10), bytes(current)), "the log start offset is copied");
-    assert!(future.recovery_point() >= Offset(8), "flushed records stay flushed");
+    assert_eq!((range(future), bytes(future)), ((4, 10, 10), bytes(current)), "the log start should be copied");
+    assert!(future.recovery_point() >= Offset(8), "flushed records should stay flushed");
     assert_eq!(lags(logs), [(false, 0), (true, 0)]);
     let slice = current.read(Offset(5), 1 << 20, Offset(10), true).unwrap();
 
@@ -93,8 +93,8 @@ fn a_future_log_replaces_the_current_one() {
     assert!(logs.future_log(at).is_none());
     assert_eq!(logs.dir_of(at).unwrap().path(), log_move.root.path().join("1"));
     assert_eq!(log_move.there(), [["t-0.*-delete"], ["t-0"]]);
-    assert_eq!(slice.read_all().unwrap().len(), slice.len as usize, "readers continue");
-    assert_eq!(future.latest_epoch(), Some(LeaderEpoch(5)), "also an epoch without records");
+    assert_eq!(slice.read_all().unwrap().len(), slice.len as usize, "an earlier slice should stay readable");
+    assert_eq!(future.latest_epoch(), Some(LeaderEpoch(5)), "an epoch without records should be copied too");
     logs.write_stale_checkpoints();
     for (name, expected) in [
         (checkpoints::RECOVERY_POINT, future.recovery_checkpoint().0),
@@ -113,13 +113,13 @@ fn a_future_log_replaces_the_current_one() {
 }
 
 #[test]
-fn the_copy_of_a_future_log_continues_after_a_crash() {
+fn copying_to_a_future_log_resumes_after_a_crash() {
     let log_move = LogMove::begin();
     let _ = log_move.future.copy_from(&log_move.current, 100, now()).unwrap();
     let _ = log_move.future.copy_from(&log_move.current, 300, now()).unwrap();
     let copied = log_move.future.end_offset();
     assert!(copied > Offset(3) && copied < Offset(10));
-    // The current log has more records, although the metadata has the new directory already.
+    // The metadata already assigns the new directory, but the future log has not caught up yet.
     let (target, name) = (log_move.dir(1).id(), log_move.at.clone());
     let (_root, logs, loaded) = log_move.restart(Some(target));
     assert_eq!((loaded.logs, loaded.future_logs), (1, 1));
@@ -164,7 +164,7 @@ fn a_future_log_without_a_current_one_waits_while_a_directory_is_offline() {
     let loaded = logs.load(|_| LogConfig::default(), |_, _| false, |_| Some(target), now()).unwrap();
     assert_eq!((loaded.logs, loaded.future_logs), (0, 1));
     let made = logs.get_or_create(&name, id, Some(target), &LogConfig::default());
-    assert!(matches!(made, Err(CreateError::Offline(_))), "an empty log would hide ten records");
+    assert!(matches!(made, Err(CreateError::Offline(_))), "no empty log should replace the offline one");
 }
 
 #[test]
@@ -195,9 +195,9 @@ fn a_cancelled_move_deletes_the_future_log() {
     assert_eq!(
         log_move.checkpoint("1", checkpoints::RECOVERY_POINT),
         None,
-        "no recovery point of the deleted future log"
+        "the discarded future log should leave no recovery point"
     );
-    assert!(logs.delete(at).unwrap(), "the topic is deleted");
+    assert!(logs.delete(at).unwrap(), "there should be a log to delete");
     assert_eq!(log_move.there(), [["t-0.*-delete"].as_slice(), &["t-0.*-delete", "t-0.*-delete"]]);
     assert!(logs.future_log(at).is_none());
 }
@@ -210,7 +210,7 @@ fn a_failed_target_directory_does_not_affect_the_current_log() {
     assert!(future.is_offline() && !current.is_offline());
     assert!(matches!(logs.replace_current_with_future_log(at), Err(ReplaceError::Gone)));
     logs.discard_future_log(at);
-    assert_eq!(log_move.there(), [["t-0"], ["t-0.*-future"]], "a failed disk is not changed");
+    assert_eq!(log_move.there(), [["t-0"], ["t-0.*-future"]], "a failed disk should not be changed");
     assert!(!current.is_cleaning_blocked());
     let other = at.topic.clone();
     let refused = logs.create_future_log(
@@ -265,15 +265,15 @@ fn a_moving_log_is_not_compacted_and_keeps_its_cleaner_checkpoint() {
     let future = logs.create_future_log(&name, id, &target, &compacted).unwrap();
     while logs.clean_step(&mut job).is_some() {}
     drop(job);
-    assert_eq!(current.cleaner_checkpoint(), Some(Offset(9)), "the running compaction was aborted");
+    assert_eq!(current.cleaner_checkpoint(), Some(Offset(9)), "the running compaction should have been aborted");
     assert!(logs.clean_filthiest(settings, now()).is_none());
     catch_up(&future, &current);
-    assert_eq!(bytes(&future), bytes(&current), "including the gaps");
+    assert_eq!(bytes(&future), bytes(&current), "the copy should be identical, including offset gaps");
     let replaced = logs.replace_current_with_future_log(&name).unwrap();
     logs.write_stale_checkpoints();
     let written = |dir: &str| checkpoints::read(&root.path().join(dir), checkpoints::CLEANED).unwrap();
     assert_eq!((written("0").len(), written("1").get(&name).copied()), (0, Some(Offset(9))));
-    assert!(!replaced.is_cleaning_blocked(), "it may be compacted again");
+    assert!(!replaced.is_cleaning_blocked(), "compaction should be allowed again after the move");
 }
 
 #[test]

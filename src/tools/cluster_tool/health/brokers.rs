@@ -5,7 +5,7 @@ use kafka_protocol::messages::DescribeLogDirsRequest;
 use super::problem::{Problem, problem};
 use crate::cluster::Cluster;
 
-/// Returns the problem of a fenced broker.
+/// Returns the problem to report for a fenced broker.
 pub fn fenced(id: i32) -> Problem {
     let advice = format!("start it, or run `ottla cluster unregister {id}` if it was shut down for good");
     problem(format!("broker {id}"), "is fenced: it is down, or still loading its logs", advice)

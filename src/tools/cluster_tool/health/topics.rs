@@ -102,7 +102,7 @@ topic orders: partition 1: under-replicated; start brokers 3, or check why they 
     }
 
     #[test]
-    fn replicas_that_a_reassignment_adds_are_not_missing() {
+    fn replicas_that_a_reassignment_adds_do_not_count_as_lagging() {
         let mut moving = partition(0, Some(1), &[1, 2], &[1]);
         moving.adding = vec![2];
         assert_eq!(text(&[moving], "1"), "");

@@ -47,7 +47,7 @@ impl Member {
         let mut task = Task { cluster, membership, publisher, failing_since: None };
         host::task::spawn(async move {
             if let Err(error) = task.run(received).await {
-                // The command may have ended.
+                // The receiver is gone if the command has already ended.
                 let _ = failed.send(error);
             }
         });
@@ -113,12 +113,12 @@ struct Task {
     cluster: Cluster,
     membership: Membership,
     publisher: watch::Sender<Assignment>,
-    /// The start of the current run of failed heartbeats.
+    /// When heartbeats began to fail. Cleared by a successful heartbeat.
     failing_since: Option<Instant>,
 }
 
 impl Task {
-    /// Sends heartbeats and commits one at a time, so that each commit carries the current member epoch.
+    /// Sends heartbeat and commit requests one at a time, so that each commit carries the current member epoch.
     async fn run(&mut self, mut requests: mpsc::Receiver<Request>) -> Result<(), ToolError> {
         self.find_topics().await?;
         let mut next = monotonic();
@@ -241,7 +241,7 @@ impl Task {
                 None => return Ok(()),
                 // The next heartbeat gets the same error, and makes the member rejoin.
                 Some(ToolError::Kafka { code, .. }) if is_removed(code) => return Ok(()),
-                // The response with the current member epoch was lost; a heartbeat returns it.
+                // The response with the current member epoch was lost. Send a heartbeat to learn the epoch.
                 Some(ToolError::Kafka { code, .. })
                     if code == ErrorCode::StaleMemberEpoch.code() && monotonic() < deadline =>
                 {

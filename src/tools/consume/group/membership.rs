@@ -16,7 +16,7 @@ use crate::protocol::{string, topic_name};
 
 /// The time that the member has to revoke partitions in a rebalance, in milliseconds (`max.poll.interval.ms`).
 const REBALANCE_TIMEOUT_MS: i32 = 300_000;
-/// The member epoch of a member that leaves.
+/// The member epoch that a member sends to leave the group.
 const LEAVE: i32 = -1;
 
 /// The partitions that a member may read.
@@ -114,8 +114,8 @@ impl Membership {
             .with_member_epoch(LEAVE)
     }
 
-    /// Applies a successful response. Returns false if it assigns partitions of a topic whose id is unknown: set the ids,
-    /// and send another heartbeat.
+    /// Applies a successful response. Returns false if it assigns partitions of a topic whose id is unknown. In that
+    /// case, call [`Membership::set_ids`] and send another heartbeat.
     pub fn accept(&mut self, response: ConsumerGroupHeartbeatResponse) -> bool {
         self.epoch = response.member_epoch;
         self.must_repeat = false;
@@ -183,11 +183,11 @@ mod tests {
     }
 
     #[test]
-    fn partitions_are_owned_until_they_were_revoked() {
+    fn partitions_are_owned_until_their_revocation_completes() {
         let mut member = Membership::new("readers", vec!["orders".to_owned()]);
         let join = member.heartbeat();
         assert_eq!((join.member_epoch, owned(&join), join.subscribed_topic_names.unwrap().len()), (0, vec![], 1));
-        // The topic is not known yet, so the member asks again.
+        // The topic id is not known yet, so the member sends a full heartbeat to get the assignment again.
         assert!(!member.accept(response(1, Some(&[0, 1]))));
         assert!(member.heartbeat().subscribed_topic_names.is_some());
         member.set_ids(BTreeMap::from([("orders".into(), id())]));

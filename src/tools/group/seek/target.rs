@@ -48,7 +48,7 @@ pub struct Target {
 
 impl Target {
     /// Returns the new offsets, clamped to each partition's offset range. `selected` contains the partitions to move;
-    /// `None` means all that have an offset.
+    /// `None` means all that have an offset in `--from-file` or `--from-group`, or otherwise in `committed`.
     ///
     /// # Errors
     /// A partition has no leader, or no committed offset that could be shifted or kept.
@@ -91,7 +91,8 @@ impl Target {
     }
 }
 
-/// Returns the first offsets at or after a timestamp; the end of partitions without such a record.
+/// Returns for each partition the offset of the first record at or after `timestamp`, or the end offset if there is no
+/// such record.
 async fn at_time(
     cluster: &mut Cluster,
     partitions: &BTreeSet<TopicPartition>,

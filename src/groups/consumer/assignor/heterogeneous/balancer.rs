@@ -1,8 +1,8 @@
 //! Selects the members that give and receive partitions when the subscribers of one topic are balanced
 //! (`MemberAssignmentBalancer`).
 //!
-//! Subscribers are sorted by load. One range grows from the least loaded end: each of its members receives one
-//! partition in turn, then the range's level (the load of its members) rises by one. The other range grows from the
+//! Subscribers are sorted by load. One range of this list grows from the least loaded end: each of its members receives
+//! one partition in turn, then the range's level (the load of its members) rises by one. A second range grows from the
 //! most loaded end in the same way, downwards. When the levels differ by at most one, the balance cannot improve.
 
 /// The two ranges over the subscribers of one topic.
@@ -35,7 +35,7 @@ impl Balancer {
         }
     }
 
-    /// The initial difference between the most and the least loaded subscriber.
+    /// The initial difference in load between the most and the least loaded subscriber.
     pub(super) fn imbalance(&self, loads: &[usize]) -> isize {
         load(loads, self.members.last()) - load(loads, self.members.first())
     }

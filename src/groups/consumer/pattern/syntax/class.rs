@@ -126,7 +126,7 @@ impl Parser<'_> {
         Ok(Some(self.finished(of(ranges), negated)))
     }
 
-    /// Parses a class after a backslash, such as `\d` or `\p{Greek}`; skips nothing if there is none.
+    /// Parses a class after a backslash, such as `\d` or `\p{Greek}`; consumes no input if no class follows.
     pub(super) fn set(&mut self) -> ParseResult<Option<ClassUnicode>> {
         let Some(c) = self.rest.chars().next() else { return Ok(None) };
         let class = match c.to_ascii_lowercase() {

@@ -1,4 +1,4 @@
-//! Conversions whose records the log rejects: all members stay, and the next attempt succeeds.
+//! When the log rejects the records of an upgrade or downgrade, all members stay, and the next attempt succeeds.
 
 use super::*;
 
@@ -6,11 +6,11 @@ use super::*;
 fn a_rejected_upgrade_leaves_the_classic_group_unchanged() {
     let mut scenario = one_classic("upgrade");
     scenario.kit.rejects = true;
-    scenario.consumer_heartbeats(2, "c joins, and the log rejects it", join("c", &["a"]));
+    scenario.consumer_heartbeats(2, "c joins, and the log rejects the records", join("c", &["a"]));
     scenario.heartbeats(1, "a", 1);
     scenario.syncs(1, "a", 1, &[]);
     scenario.expect(expect![[r#"
-        > c joins, and the log rejects it
+        > c joins, and the log rejects the records
         > a sends Heartbeat
         < 1 NONE
         > a sends SyncGroup
@@ -28,14 +28,14 @@ fn a_rejected_upgrade_leaves_the_classic_group_unchanged() {
 fn a_rejected_downgrade_leaves_the_last_consumer_in_the_group() {
     let mut scenario = one_of_each("downgrade");
     scenario.kit.rejects = true;
-    scenario.consumer_heartbeats(1, "c leaves, and the log rejects it", beat("c", -1, None));
+    scenario.consumer_heartbeats(1, "c leaves, and the log rejects the records", beat("c", -1, None));
     scenario.consumer_heartbeats(1, "c sends a heartbeat", beat("c", 2, None));
     scenario.heartbeats(2, "a", 3);
     scenario.consumer_heartbeats(1, "c leaves", beat("c", -1, None));
     scenario.joins(2, "a", &[]);
     scenario.syncs(2, "a", 4, &[("a", &[0, 1, 2, 3])]);
     scenario.expect(expect![[r#"
-        > c leaves, and the log rejects it
+        > c leaves, and the log rejects the records
         > c sends a heartbeat
         + write c at epoch 2: assigned [0, 1], revoking [2, 3]
         < 1 epoch 2, assigned [0, 1]
@@ -63,20 +63,20 @@ fn a_rejected_downgrade_leaves_the_last_consumer_in_the_group() {
 }
 
 #[test]
-fn an_empty_consumer_group_is_replaced_at_the_second_attempt() {
+fn a_rejected_replacement_of_an_empty_consumer_group_can_be_retried() {
     let mut scenario = Scenario::of("bidirectional");
     scenario.consumer_heartbeats(1, "", join("c", &["a"]));
     scenario.consumer_heartbeats(1, "", beat("c", -1, None));
     scenario.text.clear();
     let new = || Request::JoinGroup(JoinGroup { member: String::new(), ..classic("a", None, &[]) });
     scenario.kit.rejects = true;
-    scenario.send(2, "a joins, and the log rejects it", new());
+    scenario.send(2, "a joins, and the log rejects the records", new());
     scenario.pass(0);
     scenario.send(2, "a joins", new());
     scenario.pass(0);
     scenario.syncs(2, "a", 1, &[("a", &[0, 1, 2, 3])]);
     scenario.expect(expect![[r#"
-        > a joins, and the log rejects it
+        > a joins, and the log rejects the records
         > 0 ms later
         > a joins
         + delete target epoch

@@ -20,7 +20,7 @@ struct Record {
 #[derive(Clone, Debug)]
 pub(super) struct ExpectedLog {
     compacted: bool,
-    /// A random number in all values, to distinguish this log from others of the same name.
+    /// A random number included in every record value, to distinguish this log from others of the same name.
     mark: u128,
     pub(super) epoch: i32,
     records: Vec<Record>,
@@ -31,7 +31,7 @@ pub(super) struct ExpectedLog {
     /// The highest valid log start offset.
     start: i64,
     sequence: i32,
-    /// The log end offset of a clean shutdown, if that was the last step.
+    /// The log end offset at shutdown, if the last step was a clean shutdown.
     closed: Option<i64>,
 }
 
@@ -90,7 +90,8 @@ impl ExpectedLog {
         // A batch that starts below the log start offset stays.
         let to = if base < log.start_offset() { log.end_offset() } else { base };
         self.former.push(self.records.clone());
-        // Segments are deleted one by one, so records can disappear before the older ones that they had replaced.
+        // Also save the content as compacted: a partial truncation can remove a key's newest record, and the older
+        // records of that key may be gone already.
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
         self.synced.1 = self.synced.1.min(to.0);
@@ -120,7 +121,7 @@ impl ExpectedLog {
         let promised = self.synced.0.min(self.synced.1);
         assert!(
             !self.records.iter().any(|record| record.offset < promised),
-            "the log is gone, synced up to {promised}"
+            "the log is missing, although it was synced up to {promised}"
         );
     }
 
@@ -130,7 +131,7 @@ impl ExpectedLog {
         let promised = self.synced.0.min(self.synced.1);
         // On a file system without a journal, the first of several segments can disappear, if none was synced.
         let is_late = start > self.start && (names == Names::Journaled || promised > self.start);
-        assert!(!is_late, "starts at {start}, not at {}", self.start);
+        assert!(!is_late, "the log starts at {start}, but should start at or below {}", self.start);
         let expected = |history: &Vec<Record>| {
             let here = history.iter().filter(|record| (start..end).contains(&record.offset));
             here.cloned().collect::<Vec<_>>()
@@ -156,20 +157,20 @@ impl ExpectedLog {
         };
         assert!(
             std::iter::once(&self.records).chain(&self.former).any(fits),
-            "from {start} to {end} there is {:?}, but there was {:?}",
+            "from offset {start} to {end}, the log contains {:?}, but should contain {:?}",
             short(&found),
             short(&expected(&self.records))
         );
         let kept = self.records.iter().rfind(|record| (self.start..promised).contains(&record.offset));
-        assert!(kept.is_none_or(|kept| end > kept.offset), "ends at {end}, synced up to {promised}");
+        assert!(kept.is_none_or(|kept| end > kept.offset), "the log ends at {end}, but was synced to {promised}");
         if is_clean && let Some(closed) = self.closed {
-            assert!(end >= closed, "ends at {end} after a clean shutdown at {closed}");
+            assert!(end >= closed, "the log ends at {end} after a clean shutdown at {closed}");
         }
         // Leader epochs below the log start offset are removed before the new log start offset is checkpointed.
         for record in found.iter().filter(|record| record.offset >= self.start) {
             assert_eq!(log.epoch_at(Offset(record.offset)), Some(LeaderEpoch(record.epoch)), "at {}", record.offset);
             let time = log.offset_for_timestamp(Timestamp(record.timestamp)).unwrap();
-            assert_eq!(time.map(|(_, offset, _)| offset.0), Some(record.offset), "by timestamp");
+            assert_eq!(time.map(|(_, offset, _)| offset.0), Some(record.offset), "wrong offset for the timestamp");
         }
         for pair in found.windows(2).filter(|pair| pair[0].epoch != pair[1].epoch && pair[0].offset >= self.start) {
             let (epoch, at) = log.end_offset_for_epoch(LeaderEpoch(pair[0].epoch));
@@ -179,7 +180,7 @@ impl ExpectedLog {
         let producers = log.active_producers();
         assert!(producers.iter().all(|producer| producer.last_data_offset.0 < end), "{end}: {producers:?}");
         for id in 0..2 {
-            // Producers below the log start offset are removed.
+            // A producer's state may be gone if all its records are below the log start offset.
             let is_last = |record: &&Record| record.producer == id && record.offset >= self.start;
             let Some(last) = found.iter().rfind(is_last) else { continue };
             let known = producers.iter().find(|producer| producer.producer_id == ProducerId(id));
@@ -209,7 +210,7 @@ fn records(log: &Log) -> Vec<Record> {
         let slice = log.read(from, 1 << 20, log.end_offset(), true).unwrap();
         let bytes = slice.read_all().unwrap();
         for batch in Batches::new(&bytes) {
-            let batch = batch.expect("whole batches only");
+            let batch = batch.expect("a slice should contain only whole batches");
             batch.check_crc().unwrap();
             for record in payload(&batch, 1 << 20).unwrap().records() {
                 let record = record.unwrap();
