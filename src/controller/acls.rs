@@ -8,7 +8,7 @@ use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, R
 use model::{ErrorCode, Uuid};
 
 use crate::topics::{MAX_RECORDS, policy};
-use crate::{ApiError, Decision, Reply};
+use crate::{ApiError, Decision, Reply, batch_too_large};
 
 /// The maximum number of times that one DeleteAcls request compares a filter with an ACL.
 const MAX_COMPARISONS: usize = 20_000_000;
@@ -28,7 +28,7 @@ pub(crate) fn create_acls(image: &Image, acls: Vec<(Uuid, Acl)>) -> Decision {
         }
     }
     if records.len() > MAX_RECORDS {
-        let error = policy("Unable to perform excessively large batch operation.");
+        let error = batch_too_large();
         return Decision::reply(Reply::CreateAcls(results.iter().map(|_| Err(error.clone())).collect()));
     }
     Decision::atomic(records, Reply::CreateAcls(results))

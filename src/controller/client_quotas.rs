@@ -7,7 +7,7 @@ use metadata::{Image, QuotaEntity, Record};
 use model::ErrorCode;
 
 use crate::topics::MAX_RECORDS;
-use crate::{AlterClientQuotas, ApiError, Decision, QuotaAlteration, Reply};
+use crate::{AlterClientQuotas, ApiError, Decision, QuotaAlteration, Reply, batch_too_large};
 
 /// The numeric type of a quota's value.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub(crate) fn alter_client_quotas(image: &Image, request: AlterClientQuotas) -> 
         results.insert(alteration.entity, result);
     }
     if records.len() > MAX_RECORDS {
-        let error = ApiError::new(ErrorCode::PolicyViolation, "Unable to perform excessively large batch operation.");
+        let error = batch_too_large();
         records.clear();
         results.values_mut().for_each(|result| *result = Err(error.clone()));
     }

@@ -14,14 +14,22 @@ use request::{once, parse, repeated, scope, unknown_type};
 pub(crate) use request::ConfigOperation;
 
 use crate::effective_config::to_settings;
-use crate::{AlterConfigs, ApiError, ConfigChange, Controller, Decision, IncrementalAlterConfigs, Reply};
+use crate::topics::MAX_RECORDS;
+use crate::{
+    AlterConfigs, ApiError, ConfigChange, Controller, Decision, IncrementalAlterConfigs, Reply, batch_too_large,
+};
 
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
 const LONGEST_VALUE: usize = i16::MAX as usize;
+/// The maximum total size of the resource names in the records of one request. Each record repeats the name.
+const MAX_NAME_BYTES: usize = 8 << 20;
 
 impl Controller {
     pub(crate) fn incremental_alter_configs(&mut self, image: &Image, request: IncrementalAlterConfigs) -> Decision {
+        if let Some(rejected) = reject_if_too_large(&request.resources) {
+            return rejected;
+        }
         let duplicates = repeated(request.resources.iter().map(|(resource, _)| resource));
         let mut records = Vec::new();
         let mut results = Vec::new();
@@ -37,6 +45,9 @@ impl Controller {
     }
 
     pub(crate) fn alter_configs(&mut self, image: &Image, request: AlterConfigs) -> Decision {
+        if let Some(rejected) = reject_if_too_large(&request.resources) {
+            return rejected;
+        }
         let duplicates = repeated(request.resources.iter().map(|(resource, _)| resource));
         let mut records = Vec::new();
         let mut results = Vec::new();
@@ -217,6 +228,15 @@ fn apply_operation(
         });
     }
     Ok(Some(parts.join(",")))
+}
+
+/// Rejects a request whose validation alone would block the controller for seconds, or exhaust its memory.
+fn reject_if_too_large<C>(resources: &[(ConfigResource, Vec<C>)]) -> Option<Decision> {
+    let name_bytes: usize = resources.iter().map(|(resource, changes)| resource.name.len() * changes.len()).sum();
+    (resources.len() > MAX_RECORDS || name_bytes > MAX_NAME_BYTES).then(|| {
+        let results = resources.iter().map(|(resource, _)| (resource.clone(), Err(batch_too_large())));
+        Decision::reply(Reply::AlterConfigs(results.collect()))
+    })
 }
 
 fn api_error(from: config::AlterConfigError) -> ApiError {

@@ -61,6 +61,7 @@ pub use partition_quota::has_partition_quotas;
 pub use reassignment::list_reassignments;
 pub use reply::*;
 pub use scram::scram_record;
+pub use topics::batch_too_large;
 pub use unreachable::{BrokerUnreachable, Evidence};
 
 /// The static configuration of a controller.

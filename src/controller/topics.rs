@@ -14,6 +14,11 @@ const MAX_PARTITIONS: i64 = 10_000;
 /// The maximum number of records for one request (`QuorumController.MAX_RECORDS_PER_USER_OP`).
 pub(crate) const MAX_RECORDS: usize = 10_000;
 
+/// Returns the error for a request that is too large to be applied at once.
+pub fn batch_too_large() -> ApiError {
+    policy("Unable to perform excessively large batch operation.")
+}
+
 pub(crate) fn policy(message: &str) -> ApiError {
     ApiError::new(ErrorCode::PolicyViolation, message)
 }

@@ -37,6 +37,7 @@ const CLASS_SYNTAX: [&str; 8] = ["[", r"\p", r"\P", r"\w", r"\W", "&&", "--", "~
 
 /// The maximum number of occurrences of [`CLASS_SYNTAX`] in a regular expression.
 const MAX_CLASSES: usize = 100;
+const MAX_CLASSES_IGNORING_CASE: usize = 8;
 
 impl Handle<ListTransactionsRequest> for Node {
     async fn handle(
@@ -122,7 +123,9 @@ impl Filter {
 
 /// Compiles an expression that matches whole ids.
 fn compile(pattern: &str) -> Option<Regex> {
-    if CLASS_SYNTAX.into_iter().flat_map(|syntax| pattern.matches(syntax)).count() > MAX_CLASSES {
+    let mut flags = pattern.split("(?").skip(1).flat_map(|rest| rest.chars().take_while(char::is_ascii_alphabetic));
+    let max_classes = if flags.any(|flag| flag == 'i') { MAX_CLASSES_IGNORING_CASE } else { MAX_CLASSES };
+    if CLASS_SYNTAX.into_iter().flat_map(|syntax| pattern.matches(syntax)).count() > max_classes {
         return None;
     }
     let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(REGEX_SIZE_LIMIT).build().ok();
@@ -148,6 +151,7 @@ mod tests {
         assert!(compile(&"[ab]".repeat(100)).is_some());
         assert!(compile(&"[ab]".repeat(101)).is_none());
         assert!(compile(&r"\p{Any}".repeat(101)).is_none());
+        assert!(compile(&r"(?i)\p{Any}".repeat(9)).is_none());
         assert!(compile(&r"orders\.1|".repeat(200)).is_some(), "a long list of ids should be accepted");
     }
 }

@@ -175,3 +175,12 @@ fn a_new_replica_has_no_assigned_directory_if_its_broker_has_several() {
     send(&mut script, "", create(vec![topic("t", 1, 1, 1)]));
     assert_eq!(partition(script.shard.latest(), "t", 0).directories, [model::Uuid::UNASSIGNED_DIR]);
 }
+
+#[test]
+fn the_configs_of_too_many_topics_are_not_validated() {
+    let mut script = cluster(1);
+    let topic = |n: u32| (metadata::ConfigResource::new(metadata::ResourceType::TOPIC, n.to_string()), Vec::new());
+    let request = AlterConfigs { resources: (0..10_001).map(topic).collect(), validate_only: false };
+    send(&mut script, "alter", Event::AlterConfigs(request));
+    assert_eq!(script.text().matches("POLICY_VIOLATION").count(), 10_001);
+}

@@ -11,6 +11,7 @@ use crate::configs::ConfigOperation;
 use crate::placement::{Random, place};
 use crate::{
     ApiError, Controller, CreateTopicResult, CreateTopics, CreatedConfig, CreatedTopic, Decision, NewTopic, Reply,
+    batch_too_large,
 };
 
 impl Controller {
@@ -37,7 +38,7 @@ impl Controller {
             results.push(CreateTopicResult { name: topic.name.clone(), result });
         }
         if records.len() > MAX_RECORDS {
-            let error = policy("Unable to perform excessively large batch operation.");
+            let error = batch_too_large();
             return Decision::reply(Reply::CreateTopics(Err(error)));
         }
         results.extend(rejected(&duplicates, &others));
@@ -51,7 +52,8 @@ impl Controller {
         let partitions = |topic: &&NewTopic| match topic {
             topic if !topic.assignments.is_empty() => topic.assignments.len() as i64,
             topic if topic.partitions == -1 => i64::from(self.config.node.topics.num_partitions),
-            topic => i64::from(topic.partitions.max(0)),
+            // Count an invalid topic too, because validating it takes time.
+            topic => i64::from(topic.partitions.max(1)),
         };
         topics.iter().map(partitions).sum::<i64>() > MAX_PARTITIONS
     }

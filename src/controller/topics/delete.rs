@@ -6,8 +6,8 @@ use metadata::Image;
 use metadata::records::RemoveTopicRecord;
 use model::{ErrorCode, TopicId};
 
-use super::{MAX_RECORDS, create::repeated, duplicate, policy};
-use crate::{ApiError, Controller, Decision, DeleteTopicResult, DeleteTopics, Reply, TopicRef};
+use super::{MAX_RECORDS, create::repeated, duplicate};
+use crate::{ApiError, Controller, Decision, DeleteTopicResult, DeleteTopics, Reply, TopicRef, batch_too_large};
 
 impl Controller {
     /// Deletes topics, unless `delete.topic.enable` is false. If the request is rejected as a whole, the handler
@@ -55,7 +55,7 @@ impl Controller {
             results.push(outcome);
         }
         if deleted.len() > MAX_RECORDS {
-            let error = policy("Unable to perform excessively large batch operation.");
+            let error = batch_too_large();
             return Decision::reply(Reply::DeleteTopics(Err(error)));
         }
         let records = deleted.into_iter().map(|topic_id| RemoveTopicRecord { topic_id, ..Default::default() }.into());

@@ -49,9 +49,7 @@ fn no_authorizer() -> ApiError {
 /// Returns the error for a request whose event did not get the expected reply.
 fn submit_error(context: &Context, result: &Result<Reply, SubmitError>) -> ApiError {
     match result {
-        Err(SubmitError::TooLarge) => {
-            ApiError::new(ErrorCode::PolicyViolation, "Unable to perform excessively large batch operation.")
-        }
+        Err(SubmitError::TooLarge) => controller::batch_too_large(),
         _ => not_controller(context),
     }
 }
