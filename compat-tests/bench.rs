@@ -1,5 +1,5 @@
 //! `cargo x bench`: Ottla, Apache Kafka and the floor (a minimal broker, as a baseline) side by side. Contenders take
-//! turns in each round; the table has medians and ratios.
+//! turns in each round; the results are printed as a table of medians and ratios.
 
 pub mod commits;
 pub mod compaction;

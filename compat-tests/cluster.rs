@@ -83,7 +83,7 @@ fn run(nodes: &Nodes, victim: Victim, load_time: Duration) -> Result<()> {
     say(&format!("topic {TOPIC}: node {} leads, the ISR is {}", state.leader, list(&state.isr)));
 
     let load = Load::start(Arc::new(view), TOPIC)?;
-    // Followers of a new topic may need a moment to find its leader.
+    // Wait for a first acknowledgement: the followers of a new partition may need a moment to find the leader.
     load.resumed(Duration::ZERO)?;
     pause::until(Stopwatch::start(), load_time);
     let before = load.acknowledged()?;

@@ -100,7 +100,7 @@ pub fn compat(args: &[String]) -> Result<bool> {
         entries.iter().for_each(|entry| println!("{}", entry.name));
         return Ok(true);
     }
-    // The checks of startup time run alone, before the machine is busy.
+    // Run the checks that measure startup time first and one by one, so that other checks do not slow them down.
     let (timed, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.name.starts_with("start "));
     let harness = Harness::new(&options)?;
     let report = Report::default();

@@ -37,9 +37,10 @@ const SEGMENT: &str = "1048576";
 
 /// Runs rounds of load, SIGKILL, restart and verification. Returns true if all passed.
 ///
-/// `--rounds N` (50), `--quick` (6 rounds, no large log), `--seed N`, `--gib N` sets the size of the large log whose
-/// recovery is timed (1), `--against kafka`, `--no-java` runs without Kafka's VerifiableProducer, `--keep` keeps the
-/// directory even if the test passes.
+/// `--rounds N` sets the number of rounds (default 50), and `--seed N` the random seed. After the rounds, the recovery
+/// of a large log is timed; `--gib N` sets the log's size (default 1). `--quick` runs 6 rounds and skips the large log.
+/// `--against kafka` tests Apache Kafka. `--no-java` runs without Kafka's VerifiableProducer. `--keep` keeps the
+/// scratch directory even if the test passes.
 ///
 /// `--compaction` kills the broker during compactions instead, and verifies the last value of each key. `--moves`
 /// moves replicas between two log directories all the time.
@@ -126,7 +127,8 @@ fn plan(options: &Options, contender: Contender, rounds: u64) -> Result<cluster:
     let mut keys = Vec::new();
     let transactions = options.has("transactions");
     if transactions || options.value("session").is_some() {
-        // The default is short, because transactions repeatedly have to wait for a failed node to be fenced.
+        // Default to a short session timeout, because transactions repeatedly have to wait for a failed node to be
+        // fenced.
         let session = options.number("session", 3_000)?;
         keys.push(("broker.session.timeout.ms".to_owned(), session.to_string()));
         keys.push(("broker.heartbeat.interval.ms".to_owned(), (session / 5).max(1).to_string()));
@@ -158,7 +160,7 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
         let mut remark = String::new();
         if round % 3 == 0 {
             let partition = format!("{TOPIC}-{}", rng.below(2));
-            // A partition that was about to move to the other directory may be in neither.
+            // Simulate a torn write, unless a half-finished move has left the partition in neither log directory.
             let partition_dir = site
                 .log_dirs()
                 .into_iter()
@@ -169,7 +171,7 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
             }
         }
         if round % 5 == 0 {
-            // A second SIGKILL during recovery.
+            // Kill the broker a second time, during recovery.
             let recovering = site.spawn()?;
             recovering.wait(Duration::from_millis(rng.below(300)));
             recovering.kill();
@@ -196,7 +198,7 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
     let mut connection = Connection::open(&site.address())?;
     ensure!(
         loads.iter().all(|load| load.unacknowledged() == 0),
-        "batches stay unacknowledged: {:?}",
+        "some batches were never acknowledged: {:?}",
         load_faults(&loads)
     );
     let found = verify::verify_all(&mut connection, &loads)?;

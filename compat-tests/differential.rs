@@ -1,5 +1,5 @@
 //! Differential tests: the same requests go to Apache Kafka and to the broker under test, and the decoded responses
-//! must be equal.
+//! must be equal. The parameter `judged` selects the broker under test.
 
 mod authorizer;
 mod batches;
@@ -73,7 +73,7 @@ const PARTS: &[(&str, Part)] = &[
 /// Runs the whole script against a fresh pair of brokers, and compares the responses.
 ///
 /// # Errors
-/// Responses differ without an entry in the list of differences, or an entry there is not needed.
+/// Responses differ in a way that `differences.rs` does not list, or a listed difference does not occur.
 pub fn script(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     let (actual, expected) = run_both(folder, judged, layout(), |broker| {
         let mut client = Client::new(broker)?;
@@ -142,7 +142,7 @@ pub fn starts(folder: &Path, judged: Kind) -> Result<String> {
     let expected = startup::run(Kind::Kafka, &folder.join("kafka"))?;
     let actual = startup::run(judged, &folder.join("judged"))?;
     let lines = compare::difference(&expected, &actual);
-    ensure!(lines.is_empty(), "(-: Apache Kafka, +: judged)\n    {}", lines.join("\n    "));
+    ensure!(lines.is_empty(), "the startups differ (-: Apache Kafka, +: under test)\n    {}", lines.join("\n    "));
     Ok(format!("{} lines compared", actual.len()))
 }
 
@@ -231,7 +231,7 @@ pub fn rights(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Does the same as [`run_both`], on three nodes each.
+/// Like [`run_both`], but with two clusters of three nodes.
 fn run_clusters<T: Send>(
     folder: &Path,
     judged: Kind,
@@ -259,7 +259,7 @@ fn layout() -> Layout {
         .with("group.consumer.assignment.interval.ms", "0")
 }
 
-/// Runs the same part against both brokers at once. Returns the results of the broker under test and of Apache Kafka.
+/// Calls `run` on both brokers in parallel. Returns the result of the broker under test, then that of Apache Kafka.
 fn run_both<T: Send>(
     folder: &Path,
     judged: Kind,

@@ -1,4 +1,4 @@
-//! Flattens Rust's indented debug text: one line for each value, without brackets.
+//! Flattens pretty-printed `Debug` output (`{:#?}`): one line for each value, without brackets.
 
 /// Returns one line for each leaf value, prefixed with its path.
 pub fn flat(pretty: &str) -> Vec<String> {

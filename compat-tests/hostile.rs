@@ -25,7 +25,7 @@ use crate::rng::Rng;
 use attacks::Attacker;
 use honest::{HonestClient, KcatClient};
 
-/// Topic of the attacks. Honest clients use topics of their own.
+/// The topic that the attacks target. Honest clients use topics of their own.
 pub const TOPIC: &str = "hostile";
 const FILL: u64 = 64 << 20;
 /// Number of sockets that may stay open after the attacks: the broker's own, and some that are still being closed.
@@ -33,9 +33,9 @@ const SOCKETS_LEFT: usize = 40;
 
 /// Attacks a broker for a while, and verifies the broker and the honest clients. Returns true if all checks passed.
 ///
-/// `--seconds N` (20), `--quick` (8 seconds), `--connections N` (200), `--idle N` (2000), `--seed N`, `--attack NAME`
-/// runs only this attack, `--mib N` is the limit for resident memory (256), `--max-ms N` the longest wait of an
-/// honest client (2000), `--against kafka`. `--costly` runs [`costly::costly`] instead.
+/// Options, with their defaults: `--seconds N` (20), `--quick` (8 seconds), `--connections N` (200), `--idle N` (2000),
+/// `--seed N`, `--attack NAME` runs only this attack, `--mib N` is the limit for resident memory (256), `--max-ms N`
+/// the longest wait of an honest client (2000), `--against kafka`. `--costly` runs [`costly::costly`] instead.
 ///
 /// # Errors
 /// Invalid arguments, or a missing program.
@@ -84,7 +84,7 @@ pub fn hostile(args: &[String]) -> Result<bool> {
             });
         }
         scope.spawn(|| attacks::idle(&site.address(), idle, &stop));
-        // Clients that never begin a handshake.
+        // Hold idle connections to the TLS listener too. They never begin a handshake.
         scope.spawn(|| attacks::idle(&secure.address, idle, &stop));
         scope.spawn(|| client.run(&site.address(), &stop));
         scope.spawn(|| kcat.run(&site.address(), &stop));

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail};
 pub struct Options(Vec<(String, Option<String>)>);
 
 impl Options {
-    /// Parses `--flag` and `--key value` with these names.
+    /// Parses `--name` for each name in `flags`, and `--name value` for each name in `keys`.
     ///
     /// # Errors
     /// An unknown option, or a missing value.

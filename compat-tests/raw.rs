@@ -1,5 +1,5 @@
-//! A small Kafka client for load and malformed requests: frames, record batches, a blocking connection. It shares no
-//! code with Ottla.
+//! A small Kafka client for generating load and sending malformed requests: frames, record batches, a blocking
+//! connection. It shares no code with Ottla.
 
 pub mod admin;
 pub mod batch;

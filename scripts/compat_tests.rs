@@ -27,7 +27,7 @@ pub fn run(command_name: &str, args: &[String], failures: &mut Failures) -> Resu
     }
     if !needs_no_build {
         match std::env::var("OTTLA") {
-            Ok(program) => println!("program: {program}, from OTTLA"),
+            Ok(program) => println!("program: {program}, from the environment variable OTTLA"),
             Err(_) => println!("program: target/release/ottla, built with the profile `release`"),
         }
     }

@@ -34,7 +34,7 @@ pub fn fuzz(args: &[String]) -> Result<Tally> {
     let home = paths::checkout()?.join("fuzz");
     let triple = triple()?;
     let mut build = shell::cargo(&["build", "--quiet", "--release", "--locked", "--manifest-path", "fuzz/Cargo.toml"])?;
-    // With an explicit target, build scripts are not instrumented.
+    // Pass `--target` explicitly, so that Cargo does not apply the coverage flags to build scripts.
     build.args(["--target", &triple]).arg("--target-dir").arg(home.join("target")).env("RUSTFLAGS", FLAGS);
     if !shell::succeeds(build)? {
         return Ok(Tally::one(false));
@@ -49,7 +49,7 @@ pub fn fuzz(args: &[String]) -> Result<Tally> {
             .args(["-max_len=65536", "-timeout=10", "-rss_limit_mb=512", "-malloc_limit_mb=128", "-verbosity=0"])
             .arg("-print_final_stats=1")
             .arg(format!("-artifact_prefix={}/", artifacts.display()))
-            // libFuzzer writes new inputs to the first folder, and only reads the second.
+            // libFuzzer writes new inputs to the first folder, so the stored corpus goes second and stays unchanged.
             .args([found, home.join("corpus").join(target)]);
         // Log to a file, and print it only on failure: libFuzzer's output ends with a dictionary of thousands of lines.
         let output = home.join("target").join(format!("{target}.log"));

@@ -13,7 +13,7 @@ struct Chore {
 const CHORES: &[Chore] = &[
     Chore {
         name: "test",
-        summary: "run all checks and tests, the long ones shortened (also called ci)",
+        summary: "run all checks and tests, with short versions of the long ones (alias: ci)",
         options: "It installs what it needs, as `setup` does, and ends with `N passed, N failed`.",
     },
     Chore {
@@ -79,7 +79,7 @@ NAMES              only the checks whose names contain one of these words
     },
     Chore {
         name: "cluster",
-        summary: "a cluster of three under load, of which one node is killed and restarted",
+        summary: "run a three-node cluster under load, then kill and restart one node",
         options: "\
 --kill WHICH       leader (default), follower or controller
 --nodes N          the number of nodes (3)
@@ -91,7 +91,7 @@ NAMES              only the checks whose names contain one of these words
     },
     Chore {
         name: "hostile",
-        summary: "malicious clients beside normal ones",
+        summary: "run malicious clients alongside normal ones",
         options: "\
 --costly           valid requests that are expensive to process, instead of malformed ones
 --quick            8 seconds; --seconds N chooses the duration (20), --seed N repeats a run
@@ -113,7 +113,7 @@ frame, batch       only this target
 pub fn all() -> String {
     let mut text = "cargo x COMMAND [OPTIONS]\n\n".to_owned();
     for chore in CHORES {
-        // Writing to a string cannot fail.
+        // Ignore the result: writing to a string cannot fail.
         let _ = writeln!(text, "  {:<9} {}", chore.name, chore.summary);
     }
     text.push_str("\ncargo x COMMAND --help lists the options of a command.");

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-/// The longest line, in characters. Longer ones continue on the next line.
+/// The maximum line length, in characters. Longer lines are wrapped.
 const COLUMNS: usize = 100;
 /// The character width and line height, in pixels.
 const CHARACTER: (usize, usize) = (8, 19);
@@ -38,7 +38,7 @@ pub fn svg(command: &str, lines: &[Line]) -> String {
         escape(command),
     );
     for (index, (after, text)) in rows.iter().enumerate() {
-        // Writing to a string cannot fail.
+        // Ignore the result: writing to a string cannot fail.
         let _ = writeln!(
             out,
             "<text class=\"l\" style=\"animation-delay:{:.2}s\" x=\"{MARGIN}\" y=\"{}\">{}</text>",

@@ -20,7 +20,7 @@ const PACKAGES: &[(&str, &str)] = &[
     ("make", "make"),
     ("mkfs.ext4", "e2fsprogs"),
     ("npm", "npm"),
-    // netavark needs iptables for container networking.
+    // Needed by netavark, Podman's network backend.
     ("iptables", "iptables"),
     ("java", "openjdk-17-jdk-headless"),
     ("javac", "openjdk-17-jdk-headless"),
@@ -135,7 +135,7 @@ fn tools(missing: &mut Vec<String>) -> Result<()> {
         }
         println!("installing {tool} {version}");
         let package = format!("{tool}@{version}");
-        // Optimizing would take minutes, and the tool runs for seconds.
+        // Install a debug build: optimizing would take minutes, and the tool runs for only seconds.
         let mut command = shell::cargo(&["install", "--debug", "--quiet", "--locked", "--force", &package])?;
         command.arg("--root").arg(&root).env_remove("CARGO_TARGET_DIR").env("CARGO_PROFILE_DEV_DEBUG", "false");
         if shell::succeeds(command)? {

@@ -56,7 +56,7 @@ impl fmt::Display for Tally {
     }
 }
 
-/// Text of the failed checks, to be repeated at the end of a long run.
+/// The output of the failed checks, to be repeated at the end of a long run.
 #[derive(Debug, Default)]
 pub struct Failures {
     lines: Vec<String>,
@@ -67,8 +67,8 @@ impl Failures {
     /// The number of lines that are kept.
     const MAX_LINES: usize = 200;
 
-    /// Reads the next line of a program's output. Failure details appear between a line `failures:` (cargo) or `--
-    /// NAME` (`judge`) and the summary.
+    /// Reads the next line of a program's output. Failure details start at a `failures:` line (cargo) or a line with
+    /// `-- NAME` (`judge`, the compatibility test runner), and end at the summary line.
     pub fn read(&mut self, line: &str) {
         if Tally::read(line).is_some() {
             self.is_inside = false;

@@ -23,11 +23,11 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 /// `rounds` times each.
 ///
 /// # Errors
-/// A contender fails.
+/// The broker under test (`contender`) fails.
 pub fn passes(dir: &Path, keys: u64, rounds: u64, contender: Contender, sheet: &mut Sheet) -> Result<()> {
     let site = Site::new(contender, dir, &[("log.cleaner.backoff.ms", "10")])?;
     let running = site.start()?;
-    let log_dir = site.log_dir().context("no log directory")?;
+    let log_dir = site.log_dir().context("the broker has no log directory")?;
     let mut connection = Connection::open(&site.address())?;
     for round in 0..rounds {
         for (codec, name) in [(Codec::None, "uncompressed"), (Codec::Lz4, "lz4")] {
@@ -76,7 +76,7 @@ pub fn fill(connection: &mut Connection, topic: &str, keys: u64, codec: Codec) -
             .map(|key| NewRecord {
                 timestamp: 1_700_000_000_000,
                 key: format!("key-{key:012}").into_bytes(),
-                // Hexadecimal digits, which compression reduces by half.
+                // Use zero-padded random hex digits, so that the values compress to about half their size.
                 value: Some(format!("{:032x}", Rng::new(key << 4 | value).next_u64()).into_bytes()),
             })
             .collect();

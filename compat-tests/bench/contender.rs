@@ -18,6 +18,7 @@ const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
 pub enum Contender {
     Ottla,
     Kafka,
+    /// The baseline: a minimal server that does only the work that no broker can avoid.
     Floor,
     /// Ottla with `--metrics`, scraped every five seconds.
     Metrics,
@@ -59,7 +60,7 @@ pub struct Running {
 }
 
 impl Site {
-    /// Formats an empty directory under `dir`, with additional configuration.
+    /// Installs the contender in a newly formatted directory under `dir`. `keys` are additional broker configs.
     ///
     /// # Errors
     /// The directory cannot be formatted.

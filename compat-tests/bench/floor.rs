@@ -1,5 +1,5 @@
-//! The floor: the least work that any broker has to do. It reads the same frames, verifies each CRC-32C, writes a
-//! file, and sends the records back with sendfile.
+//! The floor: a baseline server for benchmarks that does only the work no broker can avoid. It reads requests, verifies
+//! each batch's CRC-32C, appends the batch to a file, and sends the records back with sendfile.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -40,7 +40,7 @@ pub fn serve(args: &[String]) -> Result<bool> {
     loop {
         let (stream, _) = listener.accept()?;
         let (logs, dir) = (Arc::clone(&logs), dir.clone());
-        // The benchmark detects failed connections itself.
+        // Ignore errors: the benchmark detects failed connections itself.
         std::thread::spawn(move || drop(connection(stream, &logs, &dir)));
     }
 }
@@ -120,7 +120,7 @@ fn produce(frame: &mut [u8], logs: &Logs, dir: &Path) -> Result<Vec<u8>> {
     response.push(0);
     let client = i16::from_be_bytes(at.take(frame, 2)?.try_into()?);
     at.take(frame, usize::try_from(client)?)?;
-    // Tags of the header, null transactional id, acks, timeout.
+    // Skip the header's tagged fields, the null transactional id, acks and the timeout.
     at.take(frame, 8)?;
     let topics = at.unsigned(frame)?;
     put_unsigned(&mut response, topics as u64);

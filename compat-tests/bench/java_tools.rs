@@ -1,4 +1,4 @@
-//! Apache Kafka's own load generator, run against each contender.
+//! Apache Kafka's own load generators, run against each broker in the benchmark.
 
 use std::path::Path;
 
@@ -30,7 +30,7 @@ pub fn consume(address: &str, topic: &str, records: u64, properties: &Path) -> R
     let (count, file) = (records.to_string(), properties.display().to_string());
     let args = ["--bootstrap-server", address, "--topic", topic, "--num-records", &count, "--command-config", &file];
     let output = run("org.apache.kafka.tools.ConsumerPerformance", &args)?;
-    // The columns are start, end, MB, MB/s, ...
+    // The result line starts with a date. Its columns are start, end, MiB, MiB/s and so on: take the fourth.
     let last = output.lines().rfind(|line| line.starts_with("20")).context("the tool printed no results")?;
     let figure = last.split(',').nth(3).with_context(|| format!("no throughput in {last}"))?;
     let mib: f64 = figure.trim().parse()?;

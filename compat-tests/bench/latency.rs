@@ -44,7 +44,7 @@ pub fn measure(address: &str, pace: Pace<'_>, seconds: u64) -> Result<Histogram<
             let mut histogram = Histogram::new(3)?;
             let mut buffer = Vec::new();
             for tick in 0..ticks {
-                receiver.receive_into(&mut buffer).with_context(|| format!("response {tick} of {ticks}"))?;
+                receiver.receive_into(&mut buffer).with_context(|| format!("reading response {tick} of {ticks}"))?;
                 let late = watch.elapsed().saturating_sub(due(tick));
                 let (id, parts) = frames::decode_produce(bytes::Bytes::copy_from_slice(&buffer))?;
                 ensure!(u64::try_from(id)? == tick, "responses out of order");

@@ -1,4 +1,4 @@
-//! Classic groups with members: time until a large one is stable, and cost of thousands of small ones.
+//! Benchmarks classic groups: the time until a large group is stable, and the cost of thousands of small groups.
 
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::Duration;
@@ -254,7 +254,7 @@ fn create_group(connections: &mut [Connection], group: &str) -> Result<Vec<Membe
         ResponseHeader::decode(&mut response, 0)?;
         member.joined(&JoinGroupResponse::decode(&mut response, JOIN)?)?;
     }
-    ensure!(head.sync(first, &led)? == 0, "the leader's assignment is rejected");
+    ensure!(head.sync(first, &led)? == 0, "the leader's SyncGroup failed");
     for (connection, member) in others {
         ensure!(member.sync(connection, &JoinGroupResponse::default())? == 0, "a follower's SyncGroup failed");
     }

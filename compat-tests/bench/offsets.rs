@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// the broker `rounds` times.
 ///
 /// # Errors
-/// A contender fails, or loses an offset.
+/// The broker being measured fails, or loses an offset.
 pub fn measure(dir: &Path, count: usize, rounds: u64, contender: Contender, aim: Aim, sheet: &mut Sheet) -> Result<()> {
     let mut running = Site::new(contender, dir, &[("offsets.topic.num.partitions", "1")])?.start()?;
     fill(&running, count)?;
@@ -74,11 +74,11 @@ fn time_to_offset(it: &Running, count: usize) -> Result<Duration> {
         match response.error_code {
             0 => {
                 let offset = response.topics.first().and_then(|topic| topic.partitions.first());
-                let offset = offset.context("a response without an offset")?.committed_offset;
+                let offset = offset.context("the OffsetFetch response has no offset")?.committed_offset;
                 ensure!(offset == i64::try_from(last)?, "wrong committed offset: {offset}");
                 return Ok(it.process.started().elapsed());
             }
-            // The coordinator is unavailable or loading.
+            // Retry while the coordinator is unavailable or loading.
             14..=16 if since.left_of(TIMEOUT).is_some() => pause::short(),
             error => bail!("OffsetFetch returned error {error}"),
         }

@@ -1,4 +1,5 @@
-//! The benchmark's rows, and the rounds in which contenders take turns.
+//! Runs the benchmark. A row is one workload in the table of results, and a contender is a broker being measured. The
+//! contenders take turns over several rounds.
 
 use std::path::Path;
 use std::time::Duration;
@@ -120,7 +121,7 @@ impl Row {
 /// Runs these rows for these contenders.
 ///
 /// # Errors
-/// A contender fails. Its figures would be meaningless.
+/// A contender fails. The run then stops, because that contender's figures would be meaningless.
 pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
     let alone = [Row::Tls, Row::Start, Row::Groups, Row::Offsets, Row::Compaction, Row::Replicated, Row::Wide];
     let loads: Vec<Row> = rows.iter().copied().filter(|row| !alone.contains(row)).collect();
@@ -316,7 +317,7 @@ fn paces(it: &Running, topic: &str, seconds: u64, sheet: &mut Sheet) -> Result<(
     }
     for (clients, how) in [((1, 1), "1 client"), ((1, 16), "1 client, 16 in flight"), ((MANY, 1), "32 clients")] {
         let mut rows = [
-            // A commit's record has about 100 bytes.
+            // An offset commit writes a record of about 100 bytes, so include a produce request of that size.
             (Operation::Commit, "commit", Measurement::new()?),
             (Operation::Produce(100), "produce of 100 B", Measurement::new()?),
             (Operation::Produce(1024), "produce of 1 KiB", Measurement::new()?),

@@ -1,4 +1,4 @@
-//! Results of a benchmark: samples by row and contender, medians, ratios, and aims.
+//! Results of a benchmark: samples by row and contender (broker), medians, ratios, and aims (performance targets).
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -96,7 +96,7 @@ impl Sheet {
                 (Aim::Under(bound), Some(met)) => format!("< {bound} {}", if met { "met" } else { "MISSED" }),
                 (_, None) => "-".to_owned(),
             };
-            // Writing to a String never fails.
+            // Writing to a String never fails, so ignore the result.
             let _ = writeln!(
                 text,
                 "| {} | {} | {} | {} | {} | {aim} |",

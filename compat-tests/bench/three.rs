@@ -1,4 +1,5 @@
-//! Three-node clusters in which all nodes run the same contender. Every contender gets the same configuration.
+//! Three-node clusters in which all nodes run the same contender (a broker being benchmarked).
+//! Every contender gets the same configuration.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -60,7 +61,7 @@ impl Three {
         Ok(three)
     }
 
-    /// Starts all stopped nodes in parallel, because none responds before there is a majority.
+    /// Starts all stopped nodes in parallel, because none responds until a majority of them is running.
     ///
     /// # Errors
     /// A node does not start.
@@ -103,7 +104,7 @@ impl Three {
     /// # Errors
     /// No node runs, or it does not respond.
     pub fn any(&self) -> Result<Connection> {
-        Connection::open(&self.nodes.values().next().context("no nodes")?.address())
+        Connection::open(&self.nodes.values().next().context("no node is running")?.address())
     }
 
     /// Returns `host:port` of the running nodes, separated by commas.

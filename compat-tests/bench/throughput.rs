@@ -1,4 +1,4 @@
-//! Highest throughput of a contender. Frames are encoded beforehand and five are in flight, so that the client is not
+//! Maximum throughput of a broker. Produce requests are pre-encoded and five are in flight, so that the client is not
 //! the bottleneck.
 
 use std::sync::mpsc::sync_channel;
@@ -35,7 +35,7 @@ pub fn filled(records: usize) -> Result<Vec<u8>> {
     batch(values.iter().map(Vec::as_slice), None, i64::try_from(stopwatch::now_ms())?)
 }
 
-/// Produces at least this number of bytes with acks=all into all partitions of a topic. Returns duration and number
+/// Produces at least `bytes` bytes with acks=all, spread over a topic's partitions. Returns the duration and the number
 /// of bytes.
 ///
 /// # Errors
@@ -119,7 +119,7 @@ pub fn consume_from(address: &str, topic: &str, partitions: &[i32], bytes: u64) 
             }
         }
         ensure!(total > before, "no records at {next:?} after {total} of {bytes} bytes");
-        // The buffer is reused, because no other reference to it is left.
+        // Nothing else refers to the response any more, so reuse its buffer for the next one.
         buffer = response.try_into_mut().map(Vec::from).unwrap_or_default();
     }
     Ok((watch.elapsed(), total))

@@ -1,4 +1,4 @@
-//! Producers and consumers over TLS: Kafka's own load generators, and the CPU time of the broker.
+//! Measures throughput and broker CPU time while Kafka's own load generators produce and consume over TLS.
 
 use std::path::Path;
 

@@ -14,7 +14,7 @@ use crate::raw::{Connection, frames};
 pub const PARTITIONS: i32 = 1000;
 /// Number of connections with one waiting fetch each.
 pub const FETCHES: usize = 100;
-/// Number of connections with one produce request at a time each.
+/// Number of producer connections. Each has one request in flight.
 pub const PRODUCERS: usize = 8;
 
 /// Measures small produce requests with acks=all, while each fetch waits on all partitions of the topic.

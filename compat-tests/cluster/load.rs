@@ -43,7 +43,7 @@ struct Acknowledged {
 
 /// Effect of a failure on the producer.
 pub struct Resumed {
-    /// Time from the kill until the record with the longest wait was acknowledged.
+    /// Time from when the broker was killed until the record with the longest wait was acknowledged.
     pub after: Duration,
     /// The longest time that a record waited for its acknowledgement.
     pub longest: Duration,
@@ -220,7 +220,7 @@ impl Shared {
                         let number = value.first_chunk().map(|bytes| u64::from_be_bytes(*bytes));
                         ensure!(
                             number == Some(consumed),
-                            "record {number:?} was consumed where {consumed} is expected"
+                            "record {number:?} was consumed instead of record {consumed}"
                         );
                         consumed += 1;
                         since = Stopwatch::start();
@@ -244,7 +244,8 @@ impl Shared {
             None => connection.insert(self.connect()?),
         };
         let frame = frames::fetch(self.topic, &[(0, from)], 1 << 20, 250)?;
-        let (_, _, bytes) = frames::decode_fetch(connection.exchange(frame)?)?.pop().context("no partition")?;
+        let (_, _, bytes) =
+            frames::decode_fetch(connection.exchange(frame)?)?.pop().context("no partition returned")?;
         let whole = crate::raw::split_batches(&bytes).map(|batch| batch.bytes.len()).sum();
         let values = records(bytes.get(..whole).unwrap_or_default())?;
         Ok(values.into_iter().filter(|(offset, _)| *offset >= from).map(|(_, value)| value).collect())

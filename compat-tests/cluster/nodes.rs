@@ -73,7 +73,8 @@ impl Nodes {
         self.0.iter().try_for_each(|node| node.process().as_ref().map_or(Ok(()), Process::ensure_running))
     }
 
-    /// Stops all nodes at once with SIGTERM. A controlled shutdown is possible only while a majority is still running.
+    /// Stops all nodes at once with SIGTERM. If they were stopped one by one, the last ones would have no quorum for
+    /// their controlled shutdown.
     pub fn stop(&self) {
         std::thread::scope(|scope| {
             for node in &self.0 {
@@ -130,7 +131,7 @@ impl Node {
 
     /// Sends SIGKILL.
     pub fn kill(&self) {
-        // A process is killed when it is dropped.
+        // Drop the `Process`, which kills it.
         self.process().take();
     }
 

@@ -40,7 +40,7 @@ impl View {
     /// Connects to a node.
     ///
     /// # Errors
-    /// The node does not listen.
+    /// The node is unknown or is not listening.
     pub fn connect(&self, id: i32) -> Result<Connection> {
         let index = usize::try_from(id - 1).ok();
         let address = index.and_then(|index| self.addresses.get(index)).with_context(|| format!("no node {id}"))?;
@@ -139,7 +139,7 @@ impl View {
     /// Waits until the partition's state satisfies `wanted`.
     ///
     /// # Errors
-    /// Time limit exceeded; the error has the last state.
+    /// Time limit exceeded; the error includes the last state seen.
     pub fn wait(&self, topic: &str, wanted: impl Fn(&State) -> bool) -> Result<State> {
         let since = Stopwatch::start();
         loop {

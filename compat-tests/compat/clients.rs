@@ -43,7 +43,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     for client in CLIENTS {
         for scenario in SCENARIOS.iter().filter(|scenario| is_wanted(client.name, scenario)) {
             let name = format!("client {} {scenario}", client.name);
-            // These scenarios stop the broker, or need another listener.
+            // Scenarios that stop the broker or need another listener get a broker of their own.
             entries.push(if matches!(*scenario, "reconnect" | "sasl-ssl" | "mtls") {
                 Entry::isolated(name, run)
             } else {
@@ -76,7 +76,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
 
 fn run_scenario(harness: &Harness, client: &Client, scenario: &'static str) -> Result<String> {
     let folder = harness.folder(&format!("client {} {scenario}", client.name))?;
-    // The topic name is unique, because an external broker may still have topics from an earlier run.
+    // Add the time to the topic name, because an external broker may still have topics from an earlier run.
     let topic = format!("client-{}-{scenario}-{}", client.name, now_ms());
     match scenario {
         "reconnect" => reconnect(harness, client, &topic, &folder).map(|()| String::new()),
@@ -100,7 +100,8 @@ fn run_shared(target: &Target, client: &Client, scenario: &'static str, topic: &
     let start = || Program::start(client.program.command()?, &[address, topic, scenario], folder, "program");
     let remark = match scenario {
         "group" | "group-848" => {
-            // When kcat is interrupted, it drops the record that it has just polled, but commits its offset.
+            // For kcat, stop producing while a member leaves: when interrupted, kcat drops the record that it has just
+            // polled but still commits the offset.
             let without_load = client.name == "kcat";
             GroupScenario { address, topic, scenario, folder, without_load }.run(|| client.program.command())?
         }

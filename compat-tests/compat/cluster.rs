@@ -61,7 +61,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         Entry::isolated(format!("cluster mixed under ottla, {SECURE}"), mixed),
         Entry::isolated(format!("cluster mixed under ottla, {}", Release::Next.version()), mixed),
         Entry::isolated("cluster far apart", |harness, name| {
-            // One request may write at most 10,000 metadata records: one for the topic, and one per partition.
+            // Stay within the limit of 10,000 metadata records per request: the topic takes one, and so does each
+            // partition.
             let partitions = if harness.options.all { 9_999 } else { 2_000 };
             far_apart::run(harness.options.against, &harness.folder(name)?, partitions)
         }),
@@ -109,8 +110,8 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
     }
     nodes.check_health()?;
     for (at, id) in ids.into_iter().enumerate() {
-        // The last Apache Kafka nodes have no majority of controllers for a controlled shutdown, and would wait five
-        // minutes for one.
+        // With Apache Kafka, shut down only the first node gracefully, and kill the others. They would lose the
+        // controller majority that a controlled shutdown needs, and wait five minutes for it.
         if kind == Kind::Ottla || at == 0 {
             nodes.terminate(id)?;
         } else {
@@ -176,9 +177,9 @@ impl ClusterTest<'_> {
         ))
     }
 
-    /// Kills the node with the only replica of some groups' offsets. Their commits fail, FindCoordinator returns
-    /// COORDINATOR_NOT_AVAILABLE, and they continue from their offsets when the node is back. Returns the numbers of
-    /// stalled and of unaffected groups.
+    /// Kills the node with the only replica of some groups' offsets. Checks that these groups cannot commit, that
+    /// FindCoordinator returns COORDINATOR_NOT_AVAILABLE, and that the groups continue once the node is restarted.
+    /// Returns the numbers of stalled and of unaffected groups.
     fn kill_only_replica(&mut self, id: i32, before: &Partitions) -> Result<(usize, usize)> {
         let is_on_node = |timeline: &&Timeline| {
             before.get(&(OFFSETS.0.to_owned(), timeline.partition)).is_some_and(|it| it.leader == id)
@@ -206,7 +207,7 @@ impl ClusterTest<'_> {
     fn wait_for_missing_coordinator(&self, stopped: &[&Timeline], dead: i32) -> Result<()> {
         let mut groups = (0..GROUPS).map(|n| format!("group-{n}"));
         let group = groups.find(|group| stopped.iter().any(|it| it.partition == partition_of(group, OFFSETS.1)));
-        let find = FindCoordinatorRequest::default().with_key(admin::group(&group.context("no group")?).0);
+        let find = FindCoordinatorRequest::default().with_key(admin::group(&group.context("no group has stalled")?).0);
         let mut connection = self.connect_except(dead)?;
         let since = Stopwatch::start();
         loop {
@@ -246,7 +247,7 @@ impl ClusterTest<'_> {
         self.wait_for_responses(&self.timelines.iter().collect::<Vec<_>>(), at, when)
     }
 
-    /// Waits until each timeline has a response to a request sent after `at`. Returns how long that took.
+    /// Waits until each of these groups has a response to a commit sent after `at`. Returns how long that took.
     fn wait_for_responses(&self, timelines: &[&Timeline], at: Duration, when: &str) -> Result<Duration> {
         let since = Stopwatch::start();
         loop {
@@ -269,7 +270,7 @@ impl ClusterTest<'_> {
 
     fn connect_except(&self, not: i32) -> Result<Connection> {
         let running = self.nodes.ids().into_iter().find(|id| *id != not && self.nodes.process(*id).is_ok());
-        Connection::open(&self.nodes.server(running.context("no node runs")?)?.node.address())
+        Connection::open(&self.nodes.server(running.context("no other node is running")?)?.node.address())
     }
 
     /// Waits until `holds` is true for all partitions of `__consumer_offsets`, as seen by a node other than `not`.

@@ -1,5 +1,5 @@
-//! Log compaction: runs the same workload on Apache Kafka and on the broker under test, and compares what the cleaners
-//! leave.
+//! Log compaction: runs the same workload on Apache Kafka and on the broker under test, and compares the records that
+//! remain.
 
 mod log_text;
 mod memory;
@@ -38,7 +38,7 @@ fn same_workload(harness: &Harness, name: &str) -> Result<String> {
     let files = dump::dump(&harness.tools, &node.log_dirs(), true)?;
     if actual.text != expected.text {
         bail!(
-            "different records after compaction (-: Apache Kafka, +: judged)\n{}",
+            "the records differ (-: Apache Kafka, +: broker under test)\n{}",
             difference(&expected.text, &actual.text)
         );
     }
@@ -48,7 +48,7 @@ fn same_workload(harness: &Harness, name: &str) -> Result<String> {
 fn same_transactions(harness: &Harness, name: &str) -> Result<String> {
     let (expected, actual) = transactions::compact_copies(&harness.folder(name)?, harness.options.against)?;
     if actual != expected {
-        bail!("different records after compaction (-: Apache Kafka, +: judged)\n{}", difference(&expected, &actual));
+        bail!("the records differ (-: Apache Kafka, +: broker under test)\n{}", difference(&expected, &actual));
     }
     let markers = actual.lines().filter(|line| line.contains("attributes 0x30") || line.contains("attributes 0x70"));
     Ok(format!("{} equal lines after three passes, {} of them markers", actual.lines().count(), markers.count()))
@@ -66,7 +66,8 @@ fn tester(harness: &Harness, name: &str) -> Result<String> {
         let args = [&load[..], &["--bootstrap-server", &target.address, "--compression-type", codec]].concat();
         let output = harness.tools.run("org.apache.kafka.tools.LogCompactionTester", &args)?.ok()?;
         ensure!(output.contains("Data verification is completed"), "the tool did not verify the data:\n{output}");
-        let produced = output.lines().find(|line| line.contains("rows of data produced")).context("no row count")?;
+        let produced =
+            output.lines().find(|line| line.contains("rows of data produced")).context("row count missing")?;
         let reduced = produced.rsplit_once('(').and_then(|(_, rest)| rest.split('.').next()?.parse::<u32>().ok());
         ensure!(reduced >= Some(20), "too few records were removed: {produced}");
         target.ensure_running()?;

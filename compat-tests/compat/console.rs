@@ -1,6 +1,6 @@
 //! Drives the web console in a browser: finds a record among a million, shows why a group rebalanced, resets the
-//! group's offsets, aborts a hanging transaction, moves replicas, and opens all pages with 10,000 partitions and 2,000
-//! groups.
+//! group's offsets, aborts a hanging transaction, moves replicas, and opens every page on a cluster with 10,000
+//! partitions and 2,000 groups.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -47,7 +47,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     prepare(&brokers, &folder)?;
     let console = metrics::addresses(&cluster)?.into_iter().next().context("no node has a console")?;
     let worked = browse(&console, "work")?;
-    // The controller creates at most 10,000 partitions for one request.
+    // Create the partitions in two requests, to stay below the controller's limit of 10,000 per request.
     for topic in ["wide-0", "wide-1"] {
         let create = ["topic", "create", topic, "--partitions", "5000", "--replication-factor", "1"];
         programs::ottla(&[&create[..], &["--bootstrap-server", &brokers]].concat(), b"")?.ok()?;
@@ -98,7 +98,7 @@ fn prepare(brokers: &str, folder: &Path) -> Result<()> {
 /// Writes records of a transaction that no coordinator knows.
 fn write_hanging(brokers: &str) -> Result<()> {
     let producer = Transactional::new("payments", PRODUCER_ID, 0);
-    // The timestamp is old enough for the transaction to count as hanging, but too recent for retention to delete it.
+    // Backdate the records by an hour: old enough for the transaction to count as hanging, but within retention.
     let timestamp = i64::try_from(stopwatch::now_ms())? - 3_600_000;
     let records = vec![NewRecord { timestamp, key: b"key".to_vec(), value: None }; 2];
     let options = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };

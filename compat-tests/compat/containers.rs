@@ -51,7 +51,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
 /// Runs a check with the image. If this machine cannot run containers, the check is reported as not run and passes.
 fn with_image(harness: &Harness, name: &str, check: impl FnOnce(&Podman) -> Result<String>) -> Result<String> {
     if harness.options.against == Kind::Kafka {
-        return Ok("NOT RUN: the image is Ottla's".to_owned());
+        return Ok("NOT RUN: this check applies only to Ottla's image".to_owned());
     }
     if !rustix::process::geteuid().is_root() {
         return Ok("NOT RUN: only root can make an image with files of another user".to_owned());
@@ -81,8 +81,8 @@ fn start(harness: &Harness, name: &str) -> Result<String> {
                 crate::pause::short();
             };
             let started = podman.run(&["inspect", "--format", "{{.State.StartedAt}}", id])?;
-            let millis = |text: &str| milliseconds(text).with_context(|| format!("no time in {text}"));
-            // The two times may straddle a minute boundary.
+            let millis = |text: &str| milliseconds(text).with_context(|| format!("no timestamp in {text}"));
+            // Subtract modulo one minute, because the two times may straddle a minute boundary.
             took.push(Duration::from_millis((60_000 + millis(&ready)? - millis(&started)?) % 60_000));
             podman.run(&["rm", "--force", id])?;
         }
@@ -152,12 +152,12 @@ fn python_home() -> Result<PathBuf> {
 fn testcontainers(podman: &Podman, mut program: Command, home: &Path) -> Result<String> {
     let service = podman.serve_docker_api()?;
     program.env("DOCKER_HOST", service.address()).env("TESTCONTAINERS_RYUK_DISABLED", "true");
-    // Ports are published on this machine, even if it is a container itself.
+    // Make Testcontainers connect to localhost: ports are published there even if this check runs in a container.
     program.env("TESTCONTAINERS_CONNECTION_MODE", "docker_host").env("TESTCONTAINERS_HOST_OVERRIDE", "localhost");
     Ok(run(program, home)?.lines().collect::<Vec<_>>().join("; "))
 }
 
-/// Starts a compose file that was written for `apache/kafka`, with the image under that name.
+/// Starts a compose file that was written for `apache/kafka`, with Ottla's image tagged as `apache/kafka`.
 fn compose(harness: &Harness, name: &str) -> Result<String> {
     let home = python_home()?;
     with_image(harness, name, |podman| {

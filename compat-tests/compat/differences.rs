@@ -15,14 +15,14 @@ pub const DIFFERENCES: &[Difference] = &[
     Difference {
         check: "directory",
         line: r"^offset at 0: rolls:0:",
-        reason: "After DeleteRecords, Apache Kafka's lookup by time ends in the first segment that is new enough, finds no record there if all of it \
-             is below the log start offset, and returns no offset until retention has removed that segment (UnifiedLog.fetchOffsetByTimestamp). \
-             Ottla returns the first readable record.",
+        reason: "After DeleteRecords, Apache Kafka's lookup by time stops at the first segment that is new enough. If \
+                 that whole segment is below the log start offset, the lookup returns no offset until retention has \
+                 removed that segment (UnifiedLog.fetchOffsetByTimestamp). Ottla returns the first readable record.",
     },
     Difference {
         check: "tools cluster",
         line: r"Topic: cr-\S+\s+Partition: \d+\s+Leader: \d\s+Replicas: \d\s+Isr: \d\s",
-        reason: "Apache Kafka keeps a replica that a reassignment removed in the ELR, although it can never be elected.",
+        reason: "After a reassignment, Apache Kafka keeps a removed replica in the ELR, though it cannot be elected.",
     },
 ];
 

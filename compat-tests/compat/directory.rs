@@ -26,7 +26,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     let pairs = if ours == kafka { vec![(kafka, kafka)] } else { vec![(ours, kafka), (kafka, ours)] };
     let mut entries = Vec::new();
     for (writer, reader) in pairs.iter().copied().filter(|_| ours != kafka) {
-        // Apache Kafka's next release formats directories differently. By default, one check per direction runs.
+        // Apache Kafka's next release formats directories differently, so test that release too.
+        // By default, one check per direction runs.
         for (quorum, end) in [("dynamic", "SIGKILL"), ("static", "SIGTERM")] {
             if options.all || quorum == "dynamic" {
                 let name = check_name(writer, reader, quorum, end);
@@ -53,7 +54,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
             entries.push(Entry::isolated(name, transactions::run));
         }
         for end in ["SIGTERM", "SIGKILL"] {
-            // Three JVMs are slow. By default, one check per direction runs.
+            // A three-node Kafka cluster is slow, so by default run only one check per direction.
             let by_default = (writer == kafka) == (end == "SIGKILL");
             if options.all || by_default {
                 let name = format!("directory three {} to {} and back, {end}", writer.name(), reader.name());
@@ -79,7 +80,8 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let node_id = layout.node_id;
     let state_of = |broker: &Broker| state::state(&harness.tools, &broker.address(), node_id);
     let files = |kind: Kind, node: &Node| {
-        // Apache Kafka 4.4.0 leaves the indexes of its metadata log preallocated, as a crash does.
+        // Apache Kafka 4.4.0 leaves the indexes of its metadata log preallocated even after a clean shutdown, so
+        // check its files as if it had crashed.
         let clean = clean && (kind == Kind::Ottla || release == Release::Judge);
         dump::dump(&harness.tools, &node.log_dirs(), clean).with_context(|| format!("files of {}", kind.name()))
     };
@@ -103,7 +105,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     Ok(format!("{} equal lines of state, {read} files read", written.lines().count()))
 }
 
-/// Returns the writer and the reader of a check: the words on both sides of `to` in its name.
+/// Returns the writer and the reader of a check: the words before and after `to` in its name.
 fn writer_and_reader(name: &str) -> (Kind, Kind) {
     let kind = |word: Option<&str>| if word == Some("kafka") { Kind::Kafka } else { Kind::Ottla };
     let (writer, reader) = name.split_once(" to ").unwrap_or_default();
@@ -112,7 +114,7 @@ fn writer_and_reader(name: &str) -> (Kind, Kind) {
 
 /// Creates topics with and without configs, records of every codec, keys, headers, tombstones, an idempotent Java
 /// producer, several segments and deleted topics. Records are deleted only before a clean shutdown: Apache Kafka writes
-/// log start offsets once a minute, and loses the last ones when killed.
+/// log start offsets once a minute, and loses more recent changes to them when killed.
 fn write_first(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
     let node_id = broker.node().layout().node_id.to_string();
     create(harness, broker, "plain", &["--partitions", "3"])?;
@@ -182,7 +184,7 @@ fn write_more(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
         configs,
         &[&["--entity-type", "topics", "--entity-name", "plain"][..], &change[..]].concat(),
     )?;
-    // Apache Kafka's broker applies the change shortly after the controller has responded.
+    // Apache Kafka's broker applies the change shortly after the controller has responded, so poll for it.
     let topics = "org.apache.kafka.tools.TopicCommand";
     let describe = ["--bootstrap-server", &broker.address(), "--describe", "--topic", "plain"];
     let since = Stopwatch::start();

@@ -23,7 +23,7 @@ pub fn entries() -> Vec<Entry> {
     [verifiable::entries(), mixed::entries(), kcat::entries(), random::entries()].into_iter().flatten().collect()
 }
 
-/// Returns a layout with short session timeouts, because the checks wait for them.
+/// Returns a broker setup with short session timeouts, because the checks wait for sessions to expire.
 fn layout() -> Layout {
     Layout::default()
         .with("group.consumer.min.session.timeout.ms", "3000")

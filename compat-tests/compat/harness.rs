@@ -28,7 +28,7 @@ type Started = OnceLock<Result<Target, String>>;
 /// A broker or cluster that the checks connect to.
 pub struct Target {
     pub address: String,
-    /// Values in its outputs that depend on where it was started, with their placeholders.
+    /// The paths, addresses and ports of this target, each with the placeholder that replaces it in compared output.
     pub local: Vec<(String, String)>,
     broker: Option<Broker>,
     /// Set for a cluster of three nodes. `address` then has the addresses of all of them.
@@ -70,7 +70,7 @@ impl Harness {
         })
     }
 
-    /// Returns the judged broker.
+    /// Returns the broker under test.
     pub fn judged(&self) -> Result<&Target> {
         let start = || match &self.options.address {
             Some(address) => Ok(Target {

@@ -42,7 +42,7 @@ fn list(harness: &Harness, _: &str) -> Result<String> {
     Ok(String::new())
 }
 
-/// Produces and consumes keys, headers, empty values, several partitions and several batches.
+/// Produces and consumes several batches of records with keys, headers and some empty values.
 fn round_trip(harness: &Harness, name: &str) -> Result<String> {
     let address = &harness.judged()?.address;
     let codec = name.rsplit(' ').next().context("the check's name should end with a codec")?;
@@ -51,7 +51,7 @@ fn round_trip(harness: &Harness, name: &str) -> Result<String> {
     for n in 0..500 {
         let value = if n % 50 == 0 { String::new() } else { format!("value {n} {}", "compressible ".repeat(n % 20)) };
         writeln!(input, "key-{n}\t{value}")?;
-        // Without -Z, kcat sends an empty value as empty, not as null.
+        // Without -Z, kcat sends an empty value as empty, not as null, so expect its length to be 0, not -1.
         writeln!(expected, "2 {n} key-{n}={value} a=1,b=two {}", value.len())?;
     }
     let options = ["-p", "2", "-K", "\t", "-H", "a=1", "-H", "b=two", "-z", codec, "-X", "batch.num.messages=100"];
@@ -133,8 +133,7 @@ fn acks(harness: &Harness, _: &str) -> Result<String> {
     for acks in ["-1", "1", "0"] {
         produce(address, "k-acks", &["-p", "0", "-X", &format!("acks={acks}")], "a\nb\n")?;
     }
-    // Records of acks=0 may still be in flight. So the consumer waits for six records instead of stopping at the end of
-    // the log.
+    // Records sent with acks=0 may still be in flight, so wait for six records instead of stopping at the log's end.
     let text =
         kcat(address, &["-C", "-q", "-t", "k-acks", "-p", "0", "-o", "beginning", "-c", "6", "-f", "%o%s "], b"")?
             .ok()?;

@@ -70,14 +70,14 @@ fn logins(harness: &Harness, name: &str) -> Result<String> {
     let create = ["--create", "--max-life-time-period", "-1"];
     let token = clients.run("DelegationTokenCommand", &alice, &create)?.ok()?;
     ensure!(token.contains("User:ALICE"), "the rules map the principal to the wrong name\n{token}");
-    // The load lasts long enough for the client to re-authenticate several times.
+    // Produce for six seconds, so that the client has to re-authenticate several times.
     let load = ["--topic", "t", "--num-records", "600", "--throughput", "100", "--record-size", "100"];
     clients.run("ProducerPerformance", &alice, &load)?.ok()?;
 
     let bob = clients.login("bob", &kdc.add("bob")?, "kafka")?;
     let refused = clients.run("TopicCommand", &bob, &["--list"])?;
-    ensure!(refused.status != 0, "no rule matches this principal, but it is accepted");
-    // The client gets a ticket for a different service. The broker cannot decrypt that ticket with its own key.
+    ensure!(refused.status != 0, "bob was accepted, although no principal mapping rule matches that name");
+    // Log in with a ticket for a different service. This must fail, since the broker cannot decrypt the ticket.
     kdc.add("other/localhost")?;
     let wrong = clients.login("alice", &keytab, "other")?;
     let refused = clients.run("TopicCommand", &wrong, &["--list"])?;

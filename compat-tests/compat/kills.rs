@@ -15,7 +15,7 @@ use crate::rng::Rng;
 /// Time between two kills.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Time until a killed node starts again, about as long as a JVM needs. If a node is back immediately, librdkafka
+/// How long a killed node stays down: about the startup time of a JVM. If a node is back immediately, librdkafka
 /// passes the node's NOT_COORDINATOR error on to the application, and librdkafka's tests count that as a failure.
 const OUTAGE: Duration = Duration::from_secs(3);
 
@@ -63,7 +63,7 @@ pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Sen
 
 fn kill_one(nodes: &mut Nodes, rng: &mut Rng) -> Result<()> {
     let ids = nodes.ids();
-    let id = ids.get(rng.index(ids.len())).context("no nodes")?;
+    let id = ids.get(rng.index(ids.len())).context("the cluster has no nodes")?;
     nodes.kill(*id)?;
     pause::until(Stopwatch::start(), OUTAGE);
     nodes.start(&[*id])

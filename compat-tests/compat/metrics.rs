@@ -21,7 +21,7 @@ pub fn entries() -> Vec<Entry> {
 
 fn run(harness: &Harness, name: &str) -> Result<String> {
     if harness.options.against == Kind::Kafka {
-        return Ok("Apache Kafka has no page of metrics".to_owned());
+        return Ok("Apache Kafka has no metrics endpoint".to_owned());
     }
     let layout = Layout::default().with("offsets.topic.num.partitions", "3").with("ottla.metrics.listener", "0");
     let cluster = Cluster::start(Kind::Ottla, &harness.folder(name)?, &layout)?;
@@ -84,6 +84,6 @@ fn pages(cluster: &Cluster) -> Result<Vec<String>> {
 /// # Errors
 /// A node has not logged its address.
 pub fn addresses(cluster: &Cluster) -> Result<Vec<String>> {
-    let address = |log: String| metrics::address(&log).context("a node has not logged the address of its metrics");
+    let address = |log: String| metrics::address(&log).context("a node has not logged its metrics endpoint");
     cluster.running().map(|broker| address(std::fs::read_to_string(broker.node().log(Kind::Ottla))?)).collect()
 }

@@ -91,7 +91,7 @@ fn replicate(
         tools.run(&format!("org.apache.kafka.tools.{tool}"), &args)?.ok()
     };
     run("TopicCommand", &["--create", "--topic", "t", "--partitions", "6"])?;
-    // With acks=all a record is acknowledged only after the followers have fetched it.
+    // Produce for 15 seconds. The default acks=all makes each record depend on the followers' authenticated fetches.
     let load = ["--topic", "t", "--num-records", "3000", "--throughput", "200", "--record-size", "100"];
     run("ProducerPerformance", &load)?;
     let described = run("TopicCommand", &["--describe", "--topic", "t"])?;

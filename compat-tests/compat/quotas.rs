@@ -30,7 +30,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         for client_id in ["prod1", "cons1", "both1"] {
             set_quotas(&mut connection, client_id)?;
         }
-        // Partition 0 is for the producers, partition 1 for the consumers.
+        // Fill partition 1 for the consumers, using a client id without a quota. The producers write to partition 0.
         let stored = produce(&mut connection, "judge", (TOPIC, 1), |produced| produced < 5 * QUOTA as usize)?;
         ensure!(stored.1 < Duration::from_secs(4), "a client without a quota is throttled");
 
@@ -66,7 +66,7 @@ fn consume(connection: &mut Connection, client_id: &str, time: Duration) -> Resu
     while since.left_of(time).is_some() {
         let mut frame = frames::fetch(TOPIC, &[(1, next)], BATCH as i32, 0)?;
         frame.get_mut(CLIENT_ID).context("the frame should contain a client id")?.copy_from_slice(client_id.as_bytes());
-        // A throttled response has no partition.
+        // A throttled response has no partitions, so it skips this loop and the same offset is fetched again.
         for (_, high_watermark, records) in frames::decode_fetch(connection.exchange(frame)?)? {
             bytes += records.len();
             next += split_batches(&records).count() as i64;

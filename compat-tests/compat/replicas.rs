@@ -1,5 +1,6 @@
-//! Runs ReplicaVerificationTool, which fetches all replicas and compares them. Three nodes agree after one was killed
-//! and one was stopped under load, and the tool detects a changed batch on a follower.
+//! Runs ReplicaVerificationTool, which fetches all replicas and compares them. The replicas on three nodes must agree
+//! after one node was killed and another was stopped under load. The tool must also detect a batch that was altered on
+//! one replica.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -42,7 +43,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         output: folder.join("output"),
     };
     let [a, b, c] = IDS;
-    // Small segments, so that several are compared.
+    // Use small segments, so that the comparison spans several of them.
     let small = ["--config", "segment.bytes=1048576"];
     test.topics(
         &[&["--create", "--topic", WIDE.0, "--partitions", "6", "--replication-factor", "3"], &small[..]].concat(),
@@ -143,20 +144,20 @@ impl ReplicaTest<'_> {
 
     /// Returns `None` if the tool lost a replica's response.
     fn verify_once(&self, ends: impl Fn(&str) -> bool) -> Result<Option<Vec<String>>> {
-        // Runs in its own JVM, because its threads outlive its main method. With -ea it asserts that every replica has
-        // responded for every partition.
+        // Run the tool in a separate JVM, because its threads outlive its main method. With -ea it asserts that every
+        // replica has responded for every partition.
         let mut java = jars::ensure()?.java(256, "ERROR");
         java.args(["-ea", "org.apache.kafka.tools.ReplicaVerificationTool"])
             .args(["--broker-list", &self.cluster.addresses(), "--time", "-2"])
             .args(["--report-interval-ms", "200", "--max-wait-ms", "100"]);
-        // Removes the output of an earlier run.
+        // Clear the output of an earlier run.
         std::fs::write(&self.output, "")?;
         let process = Process::start(java, &self.output)?;
         let since = Stopwatch::start();
         loop {
             let text = std::fs::read_to_string(&self.output)?;
             let mut lines = Vec::new();
-            // The last line may be incomplete.
+            // Skip a last line without a newline, because the tool may still be writing it.
             for line in text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')) {
                 lines.push(line.to_owned());
                 if ends(line) {
@@ -167,7 +168,7 @@ impl ReplicaTest<'_> {
                 }
             }
             process.ensure_running()?;
-            ensure!(since.left_of(TIMEOUT).is_some(), "the tool printed only\n{text}");
+            ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting for the tool, which printed:\n{text}");
             pause::short();
         }
     }
@@ -181,11 +182,11 @@ impl ReplicaTest<'_> {
         let dir = node.log_dirs().into_iter().map(|dir| dir.join(&partition)).find(|dir| dir.is_dir());
         let (_, path) = segments(&dir.context("no such replica")?)?.pop_first().context("no segment")?;
         let mut bytes = std::fs::read(&path)?;
-        let first = split_batches(&bytes).next().context("no batch")?;
+        let first = split_batches(&bytes).next().context("the first segment has no batch")?;
         let (last_offset, length) = (first.base + first.offsets - 1, first.bytes.len());
-        let batch = bytes.get_mut(..length).context("no batch")?;
+        let batch = bytes.get_mut(..length).context("the first batch is incomplete")?;
         // Flip a bit in the last byte of the last value; only the header count follows it.
-        *batch.iter_mut().nth_back(1).context("an empty batch")? ^= 1;
+        *batch.iter_mut().nth_back(1).context("the first batch is empty")? ^= 1;
         update_crc(batch);
         std::fs::write(&path, &bytes)?;
         self.cluster.start_again(id)?;

@@ -85,7 +85,7 @@ fn versions_command(harness: &Harness, _: &str) -> Result<String> {
         Ok(text.lines().map(|line| line.trim().trim_end_matches(',').to_owned()).collect())
     };
     let (ours, theirs) = (lines(harness.judged()?)?, lines(harness.reference()?)?);
-    // The first line has the broker's address, which differs.
+    // Skip the first line: it contains the broker's address, which always differs.
     let faults: Vec<&String> =
         ours.iter().skip(1).filter(|line| !line.contains("UNSUPPORTED") && !theirs.contains(line)).collect();
     if !faults.is_empty() || ours.len() < 10 {

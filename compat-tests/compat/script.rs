@@ -26,7 +26,7 @@ use crate::pause;
 use runner::ScriptRunner;
 pub use runner::sort_isr;
 
-/// Attempts per command. Apache Kafka's nodes respond from a metadata image that may be slightly stale, so only a
+/// Minimum attempts for a read-only command whose outputs differ. Apache Kafka's metadata may be stale, so only a
 /// persistent difference counts.
 const ATTEMPTS: usize = 6;
 /// Minimum time for these attempts: `ottla` is fast enough to use them all up during one GC pause of Apache Kafka.
@@ -66,7 +66,7 @@ pub fn compare(harness: &Harness, name: &str, script: &str, judged: &Target, ref
         }
     }
     if !faults.is_empty() {
-        bail!("{} of {compared} outputs differ (-: Apache Kafka, +: judged)\n{}", faults.len(), faults.join("\n"));
+        bail!("{} of {compared} outputs differ (-: Apache Kafka, +: tested)\n{}", faults.len(), faults.join("\n"));
     }
     Ok(format!("{compared} equal outputs"))
 }
@@ -76,7 +76,7 @@ fn is_read_only(line: &str) -> bool {
     let tool = line.split_whitespace().next().unwrap_or_default();
     match tool {
         "member" | "ended" => false,
-        // A consumer in a group commits offsets.
+        // A consumer in a group commits offsets, so it must not be run again.
         "consume" => !line.contains("--group"),
         "kill" | "stop" | "start" | "transaction" => false,
         "ottla" if line.starts_with("ottla consume ") => !line.contains("--group"),
@@ -105,7 +105,7 @@ pub fn difference(theirs: &str, ours: &str) -> String {
         let around = |sign: char, lines: &[&str]| -> Vec<String> {
             lines.iter().skip(first.saturating_sub(3)).take(8).map(|line| format!("    {sign} {line}")).collect()
         };
-        lines.push(format!("    the same lines in another order or number, from line {} on", first + 1));
+        lines.push(format!("    the same lines, but reordered or repeated, from line {} on", first + 1));
         lines.extend(around('-', &theirs));
         lines.extend(around('+', &ours));
     }

@@ -99,7 +99,7 @@ fn run_with_authorizer(harness: &Harness, name: &str) -> Result<String> {
 }
 
 fn run_on_clusters(harness: &Harness, name: &str) -> Result<String> {
-    // Every five minutes the controller would elect the preferred leaders, at a different time on each side.
+    // Disable the periodic election of preferred leaders: it would run at different times in the two clusters.
     let layout =
         Layout::default().with("offsets.topic.num.partitions", "6").with("auto.leader.rebalance.enable", "false");
     let (_, scripts) = CLUSTER.iter().find(|(it, _)| *it == name).context("no such script")?;

@@ -70,13 +70,13 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     for (second, node) in [2_u64, 6, 10].into_iter().zip(crate::kit::cluster::IDS) {
         pause::until(since, Duration::from_secs(second));
         authority.issue("node")?;
-        // New connections get the new certificate.
+        // New connections get the new certificate, so check that a client can still connect.
         run("TopicCommand", &["--describe", "--topic", "t"])?;
         cluster.kill(node)?;
         run("TopicCommand", &["--describe", "--topic", "t"])?;
         cluster.start_again(node)?;
     }
-    // Each record is stored once: the producer is idempotent, and sends again what was not acknowledged.
+    // Expect each record exactly once: the producer is idempotent, and resends unacknowledged batches.
     let report = producer.recv_timeout(LIMIT).context("the producer did not exit in time")?.ok()?;
     let offsets = run("GetOffsetShell", &["--topic", "t"])?;
     let stored: u32 = offsets.lines().filter_map(|line| line.rsplit(':').next()?.parse::<u32>().ok()).sum();

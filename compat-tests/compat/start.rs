@@ -20,7 +20,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     for _ in 0..3 {
         let node = Node::new(&harness.folder(name)?, Layout::default())?;
         if kind == Kind::Kafka {
-            // Apache Kafka does not format its log directories at startup.
+            // Format the log directories first: unlike Ottla, Apache Kafka does not do so at startup.
             node.format(kind)?;
         }
         let broker = node.start_without_format(kind)?;
@@ -35,7 +35,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         broker.stop()?;
     }
     took.sort();
-    // The fastest of three starts counts: the limit is for the broker, not for other load on the machine.
+    // Compare only the fastest start with the limit, so that other load on the machine does not fail the check.
     match took.first() {
         Some(best) if *best <= limit => Ok(format!("{took:?}")),
         _ => bail!("took {took:?}, more than {limit:?}"),

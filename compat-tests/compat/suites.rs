@@ -39,10 +39,10 @@ trait Suite: Sync {
     /// Returns the suite's name, as used in check names: `suite NAME ...`.
     fn name(&self) -> &'static str;
 
-    /// Returns the text of its list of tests, see [`table`].
+    /// Returns the text that lists the suite's tests and their expected outcomes. See [`table`] for the format.
     fn list(&self) -> &'static str;
 
-    /// Returns the path of that list, for error messages.
+    /// Returns the path of the file that holds the list of tests, for error messages.
     fn path(&self) -> &'static str;
 
     /// Returns all tests, as listed by the suite itself.
@@ -133,7 +133,7 @@ fn rows(suite: &dyn Suite) -> Result<Vec<Row>> {
     table::read(suite.list()).with_context(|| suite.path())
 }
 
-/// Returns the suite and the rest of a check's name.
+/// Splits a name of the form `suite SUITE CHECK` into the suite and the check.
 fn find(name: &str) -> Result<(&'static dyn Suite, &str)> {
     let mut words = name.splitn(3, ' ').skip(1);
     let (suite, check) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
@@ -229,7 +229,7 @@ fn delete_topics(address: &str, rows: &[Row]) -> Result<()> {
     remaining.into_iter().try_for_each(|topic| admin::delete(&mut connection, topic))
 }
 
-/// Returns the error if this is not the expected outcome of a test.
+/// Returns an error message if a test's outcome is not the one that its `row` expects.
 fn unexpected_outcome(row: &Row, outcome: Option<&Outcome>, against: Kind, path: &str) -> Option<String> {
     let must_pass = match row.verdict {
         Verdict::Pass | Verdict::Racy | Verdict::Long => true,
@@ -270,6 +270,6 @@ impl CheckRun<'_> {
         let text = String::from_utf8_lossy(&text);
         let lines: Vec<&str> = text.lines().collect();
         let end = lines.get(lines.len().saturating_sub(30)..).unwrap_or_default().join("\n");
-        format!("{end}\n(all of it: {})", self.log().display())
+        format!("{end}\n(full output: {})", self.log().display())
     }
 }

@@ -34,9 +34,9 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let create = ["--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob"];
     let created = tokens(&alice, &create)?.ok()?;
     let row = created.lines().find(|line| line.contains("User:alice"));
-    let row = row.with_context(|| format!("no token\n{created}"))?;
+    let row = row.with_context(|| format!("the tool printed no token\n{created}"))?;
     let mut words = row.split_whitespace();
-    let (id, hmac) = words.next().zip(words.next()).context("no id and HMAC")?;
+    let (id, hmac) = words.next().zip(words.next()).context("the token's row lacks the id or the HMAC")?;
 
     let credentials = format!("username=\"{id}\" password=\"{hmac}\" tokenauth=\"true\"");
     let token = write_login(&secure, "SCRAM-SHA-512", "scram.Scram", &credentials)?;
@@ -74,7 +74,7 @@ fn run_ottla(address: &str, login: &Path) -> Result<()> {
     let created = ottla(&["create", "--renewer-principal", "User:bob"])?;
     let hmac = created.split("\"hmac\":\"").nth(1).and_then(|rest| rest.split('"').next());
     let hmac = hmac.with_context(|| format!("no HMAC in {created}"))?;
-    // Apache Kafka's brokers learn of a token a moment after the controller.
+    // Apache Kafka's brokers learn of a token a moment after the controller does, so poll the token list.
     let wait_until = |is_listed: bool| -> Result<()> {
         let since = Stopwatch::start();
         while ottla(&["list"])?.contains("User:bob") != is_listed {

@@ -112,13 +112,13 @@ pub fn run_all(plan: &Plan, dir: &Path, rng: &mut Rng) -> Result<()> {
                 let full = Plan { act: Some(Act::Full), rounds: 1, ..plan.clone() };
                 run_rounds(&full, &dir.join("full"), rng).context("with a full disk")?;
             }
-            Err(why) => say(&format!("NOT RUN: full disk, because a small one cannot be mounted here: {why:#}")),
+            Err(why) => say(&format!("NOT RUN: full disk, because a small disk cannot be mounted here: {why:#}")),
         }
     }
     Ok(())
 }
 
-/// Runs the rounds under load, and verifies the logs at the end.
+/// Runs the plan's rounds under load, injecting one failure per round, and verifies the logs at the end.
 ///
 /// # Errors
 /// The same as for [`under_load`].

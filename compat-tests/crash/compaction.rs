@@ -70,7 +70,7 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
         let hit = stage(&left);
         *hits.entry(hit).or_default() += 1;
         if round % 5 == 0 {
-            // A second SIGKILL during recovery.
+            // Kill the broker a second time, during its recovery.
             let recovering = site.spawn()?;
             recovering.wait(Duration::from_millis(rng.below(100)));
             recovering.kill();
@@ -107,7 +107,7 @@ fn run_last_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) ->
     });
     ensure!(
         loads.iter().all(|load| load.unacknowledged() == 0),
-        "batches stay unacknowledged: {:?}",
+        "some batches were never acknowledged: {:?}",
         load_faults(loads)
     );
     let since = Stopwatch::start();
@@ -116,7 +116,7 @@ fn run_last_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) ->
         if left.is_empty() {
             break;
         }
-        ensure!(since.left_of(TIMEOUT).is_some(), "these files remain: {left:?}");
+        ensure!(since.left_of(TIMEOUT).is_some(), "compaction left these files behind: {left:?}");
         pause::short();
     }
     verify(&mut Connection::open(&running.address())?, loads)?;
@@ -171,14 +171,15 @@ fn has_file(folders: &[PathBuf], suffix: &str) -> bool {
     names.into_iter().any(|file| file.file_name().to_string_lossy().ends_with(suffix))
 }
 
-/// Returns the unfinished files with their inode numbers, because names may be used again.
+/// Returns the files with an [`UNFINISHED`] suffix. Includes their inode numbers, because a later compaction may reuse
+/// a name.
 fn unfinished(folders: &[PathBuf]) -> Result<Vec<(PathBuf, u64)>> {
     let mut found = Vec::new();
     for folder in folders {
         for file in std::fs::read_dir(folder)? {
             let file = file?;
             let name = file.file_name().to_string_lossy().into_owned();
-            // The file may have been deleted meanwhile.
+            // Skip a file whose metadata cannot be read: the broker may have deleted it meanwhile.
             if UNFINISHED.iter().any(|suffix| name.ends_with(suffix))
                 && let Ok(metadata) = file.metadata()
             {

@@ -1,4 +1,4 @@
-//! Verifies every remaining log, index and snapshot file with Kafka's DumpLogSegments.
+//! Verifies the log, index and snapshot files of a log directory with Kafka's DumpLogSegments.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ use crate::kit::dump_log::{self, Compacted};
 const AT_ONCE: usize = 50;
 
 /// Runs DumpLogSegments on the log directory. Offsets may be missing in partitions that the cleaner's checkpoint lists,
-/// and in the topics listed in `and` (name and partition count).
+/// and in the topics given by the parameter `and` (name and partition count).
 ///
 /// # Errors
 /// The tool reports a fault; the error quotes that line of the output.
@@ -19,7 +19,7 @@ pub fn all(log_dir: &Path, and: &[(&str, i32)]) -> Result<String> {
     let mut files = Vec::new();
     for partition in std::fs::read_dir(log_dir)? {
         let partition = partition?.path();
-        // Indexes of deleted partitions (`-delete`) and of those being moved (`-future`) are never read.
+        // Skip deleted partitions (`-delete`) and those being moved (`-future`): their indexes are never read.
         let is_current = partition.extension().is_none_or(|end| {
             !end.to_string_lossy().ends_with("-delete") && !end.to_string_lossy().ends_with("-future")
         });

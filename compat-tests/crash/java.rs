@@ -1,4 +1,5 @@
-//! Kafka's VerifiableProducer, idempotent, running alongside the test's own producers during all kills.
+//! Runs Kafka's VerifiableProducer, with idempotence, alongside the crash test's own producers while the broker is
+//! killed repeatedly.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -43,7 +44,7 @@ impl Producer {
     /// Stops the tool, and compares the topic with the acknowledgements that it printed.
     ///
     /// # Errors
-    /// The first record that is lost, duplicated, out of order, or not at its acknowledged offset.
+    /// A record is lost, duplicated, out of order, or not at its acknowledged offset.
     pub fn finish(self, connection: &mut Connection) -> Result<String> {
         self.process.terminate(TIMEOUT)?;
         let output = std::fs::read_to_string(&self.output)?;
@@ -51,8 +52,8 @@ impl Producer {
         for line in output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
             match line["name"].as_str() {
                 Some("producer_send_success") => {
-                    let value = line["value"].as_str().context("no value")?.to_owned();
-                    acknowledged.insert(line["offset"].as_i64().context("no offset")?, value);
+                    let value = line["value"].as_str().context("an acknowledgement has no value")?.to_owned();
+                    acknowledged.insert(line["offset"].as_i64().context("an acknowledgement has no offset")?, value);
                 }
                 Some("producer_send_error") => rejected += 1,
                 _ => (),
@@ -67,8 +68,10 @@ impl Producer {
         let mut last = -1;
         for (offset, value) in &found {
             let value = String::from_utf8_lossy(value);
-            let n: i64 =
-                value.strip_prefix("7.").and_then(|n| n.parse().ok()).context("a value of an unknown producer")?;
+            let n: i64 = value
+                .strip_prefix("7.")
+                .and_then(|n| n.parse().ok())
+                .context("a record is from an unknown producer")?;
             ensure!(n > last, "VerifiableProducer's record {n} at offset {offset} is duplicated or out of order");
             last = n;
             if let Some(expected) = acknowledged.remove(offset) {

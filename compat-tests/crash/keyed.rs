@@ -59,13 +59,13 @@ fn make_records(
     encode_batch(&records, BatchOptions { codec, producer: Some(producer), is_transactional: false })
 }
 
-/// Number of the last record of each key of one producer, as a consumer has read them.
+/// Maps each key of one producer to the number of the last record with that key.
 pub type Last = BTreeMap<u64, u64>;
 
 /// Reads batches in offset order. Returns the last record of each key, by producer.
 ///
 /// # Errors
-/// The first record that no producer sent, or that follows a later one of its producer.
+/// A record was not sent by any producer, or a producer's records are out of order.
 pub fn last_records(batches: &[StoredBatch], tombstones: bool) -> Result<BTreeMap<usize, Last>> {
     let mut last: BTreeMap<usize, Last> = BTreeMap::new();
     let mut numbers: BTreeMap<usize, u64> = BTreeMap::new();
@@ -73,7 +73,7 @@ pub fn last_records(batches: &[StoredBatch], tombstones: bool) -> Result<BTreeMa
         let offset = record.offset;
         let n = u64::try_from(record.timestamp - EPOCH_MS).with_context(|| format!("bad timestamp at {offset}"))?;
         let key = record.key.as_deref().and_then(|key| std::str::from_utf8(key).ok());
-        let words = key.and_then(|key| key.split_once(':')).context("a key of an unknown producer")?;
+        let words = key.and_then(|key| key.split_once(':')).context("a record key names no producer")?;
         let producer: usize = words.0.parse()?;
         let wanted = record_of(producer, n, tombstones)?;
         ensure!(
@@ -184,7 +184,8 @@ mod tests {
         assert!(without_tombstones.len() < compacted.len());
         assert_eq!(check(&without_tombstones, 0), Ok(()));
 
-        // The last value of a key without a later tombstone, and the value before it.
+        // Pick a key that no later tombstone deletes. Drop its last record to simulate a lost value, and add the
+        // previous record back to simulate an outdated value.
         let deleted = |key| (ACKNOWLEDGED..ACKNOWLEDGED + 10).any(|n| key_and_tombstone(0, n) == (key, true));
         let older = |last: u64| (0..last).rev().find(|n| key_and_tombstone(0, *n).0 == key_and_tombstone(0, last).0);
         let lasts = without_tombstones.iter().copied().filter(|n| !deleted(key_and_tombstone(0, *n).0));
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_tombstone_does_not_restore_the_deleted_value() {
+    fn a_resurrected_record_is_detected() {
         let tombstone = (0..).find(|n| key_and_tombstone(0, *n).1).unwrap();
         let (key, _) = key_and_tombstone(0, tombstone);
         let value = (0..).find(|n| key_and_tombstone(0, *n) == (key, false)).unwrap();

@@ -80,7 +80,7 @@ impl Load {
         })
     }
 
-    /// Returns a producer that has sent this number of records, with these acknowledged batches.
+    /// Returns a producer that has already sent `sent` records and received the acknowledgements `acks`.
     #[cfg(test)]
     pub fn remembered(workload: Workload, number: usize, sent: u64, acks: Vec<(u64, u64, i64)>) -> Self {
         Self {
@@ -96,7 +96,7 @@ impl Load {
         }
     }
 
-    /// Returns the number of acknowledged records. Acknowledgements come in order, so these are the first ones.
+    /// Returns the number of acknowledged records. Acknowledgements come in order, so these are the oldest records.
     pub fn acknowledged(&self) -> u64 {
         self.acks.last().map_or(0, |(first, count, _)| first + count)
     }
@@ -122,7 +122,7 @@ impl Load {
 
     /// Produces until `stop` is set or the connection breaks. Unacknowledged batches are sent first, in their order.
     pub fn run(&mut self, address: &str, rng: Rng, stop: &AtomicBool) {
-        // Broken connections are expected here; error responses are kept in `fault`.
+        // Ignore the result: the connection breaks whenever the broker is killed. Error responses are kept in `fault`.
         let _ = self.produce(address, rng, stop);
     }
 
@@ -143,7 +143,7 @@ impl Load {
                 return Ok(());
             }
             let (_, parts) = frames::decode_produce(connection.receive()?)?;
-            let (_, code, offset) = parts.first().copied().context("a response without a partition")?;
+            let (_, code, offset) = parts.first().copied().context("the response has no partition")?;
             if code != 0 {
                 self.fault = Some(format!("producer {} got error {code}", self.number));
                 return Ok(());
@@ -171,7 +171,7 @@ impl Load {
         if index == self.pending.len() {
             self.make(rng)?;
         }
-        Ok(&self.pending.get(index).context("nothing to send")?.batch)
+        Ok(&self.pending.get(index).context("no pending batch has this index")?.batch)
     }
 
     /// Marks the oldest unacknowledged batch as acknowledged at this offset.
@@ -179,7 +179,7 @@ impl Load {
     /// # Errors
     /// No batch is pending.
     pub fn acknowledge(&mut self, offset: i64) -> Result<()> {
-        let done = self.pending.pop_front().context("a response without a request")?;
+        let done = self.pending.pop_front().context("got an acknowledgement, but no batch is pending")?;
         self.acks.push((done.first, done.count, offset));
         self.progress.store(self.acknowledged(), Ordering::Release);
         Ok(())

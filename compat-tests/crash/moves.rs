@@ -33,7 +33,7 @@ impl Moves {
     /// Moves partitions back and forth until the stopwatch shows `after`.
     pub fn until(&mut self, address: &str, watch: Stopwatch, after: Duration) {
         if let Some(dirs) = self.dirs.clone() {
-            // A broker that is still starting may not respond yet, which does not fail the round.
+            // Ignore errors: a broker that is still starting may not respond yet.
             let _ = self.request_moves(&dirs, address, watch, after);
         }
         pause::until(watch, after);

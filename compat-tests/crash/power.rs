@@ -1,5 +1,5 @@
-//! `cargo x crash --power`: repeated power cuts of one node under load. Synced records are kept, and the remaining
-//! log has no gap.
+//! `cargo x crash --power`: repeated power cuts of one node under load. Synced records must survive, and the remaining
+//! log must have no gap.
 
 pub mod chance;
 mod changes;
@@ -111,7 +111,7 @@ fn pause_all_threads(process: &Process) {
     }
 }
 
-/// Runs rounds on each file system, a quarter as many on the second one; `act` selects one scenario.
+/// Runs `rounds` rounds on the first file system, and a quarter as many on the second. `act` selects one scenario.
 ///
 /// # Errors
 /// A synced record is lost, the log has records that it must not have, or a node does not start.
@@ -142,7 +142,7 @@ fn run_rounds(
         log_dir.display()
     );
     if contender == Contender::Kafka {
-        // Kafka's format tool does not sync, so the first power cut would lose the formatted directory.
+        // Kafka's format tool does not sync. Sync now, or the first power cut would lose the formatted directory.
         disk.sync()?;
     }
     let running = site.start()?;
@@ -304,7 +304,7 @@ impl Node {
             admin::delete_records(&mut connection, workload.topic, partition, before.max(0))?;
             summary += &format!(", log start offset of partition {partition} was {}", before.max(0));
         }
-        // A controlled shutdown writes all checkpoints.
+        // Restart the node: a controlled shutdown writes the old topic's offsets to all checkpoint files.
         let (site, _) = running.stop()?;
         self.records.all_on_disk();
         self.commits.synced();

@@ -26,7 +26,7 @@ pub fn measure(contender: Contender, dir: &Path, gib: u64) -> Result<String> {
     admin::wait_served(&mut connection, TOPIC, PARTITIONS)?;
     let took = running.process.started().elapsed();
     let after = admin::end_offsets(&mut connection, TOPIC, PARTITIONS)?;
-    ensure!(before == after, "end offsets were {before:?}, and are {after:?}");
+    ensure!(before == after, "the restart changed the end offsets from {before:?} to {after:?}");
     running.stop()?;
     let per_gib = took.as_secs_f64() / (bytes as f64 / (1u64 << 30) as f64);
     Ok(format!("restart after SIGKILL: {:.2} s, {per_gib:.2} s per GiB of log", took.as_secs_f64()))

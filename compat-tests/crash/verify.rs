@@ -15,7 +15,7 @@ pub fn read(connection: &mut Connection, topic: &str, partition: i32) -> Result<
     loop {
         let response = connection.exchange(frames::fetch(topic, &[(partition, next)], 8 << 20, 0)?)?;
         let (_, high_watermark, bytes) =
-            frames::decode_fetch(response)?.pop().context("a response without a partition")?;
+            frames::decode_fetch(response)?.pop().context("the Fetch response has no partition")?;
         for (offset, value) in records(&bytes)? {
             ensure!(offset == next, "{topic}-{partition}: offset {offset} instead of {next}");
             next += 1;
@@ -65,13 +65,13 @@ pub fn verify_partition(found: &[(i64, Vec<u8>)], loads: &[&Load]) -> Result<()>
         of_producer.push(*offset);
     }
     for (load, offsets) in loads.iter().zip(&offsets) {
-        ensure!(offsets.len() as u64 <= load.sent(), "producer {} never sent so many records", load.number);
+        ensure!(offsets.len() as u64 <= load.sent(), "producer {} sent fewer records than the log has", load.number);
         for (first, count, base) in load.acks() {
             for (n, offset) in (*first..first + count).zip(*base..) {
                 let is = usize::try_from(n).ok().and_then(|n| offsets.get(n));
                 ensure!(
                     is == Some(&offset),
-                    "record {n} of producer {} was acknowledged at offset {offset}, and is at {is:?}",
+                    "record {n} of producer {} was acknowledged at offset {offset}, but is at {is:?}",
                     load.number
                 );
             }
@@ -98,13 +98,13 @@ mod tests {
     fn lost_duplicated_moved_and_unsent_records_are_detected() {
         let good = ["0:0:", "0:1:", "1:0:", "0:2:"];
         assert_eq!(check(&good), Ok(()));
-        assert_eq!(check(&[&good[..], &["1:1:", "0:3:"]].concat()), Ok(()), "unacknowledged records may be there");
+        assert_eq!(check(&[&good[..], &["1:1:", "0:3:"]].concat()), Ok(()), "unacked records should be allowed");
         for (log, words) in [
-            (&good[..3], "acknowledged at offset 3, and is at None"),
-            (&["0:0:", "1:0:", "0:1:", "0:2:"], "acknowledged at offset 1, and is at Some(2)"),
+            (&good[..3], "acknowledged at offset 3, but is at None"),
+            (&["0:0:", "1:0:", "0:1:", "0:2:"], "acknowledged at offset 1, but is at Some(2)"),
             (&["0:0:", "0:1:", "1:0:", "0:2:", "0:2:"], "duplicated or out of order"),
             (&["0:0:", "0:2:"], "one is lost"),
-            (&["0:0:", "0:1:", "1:0:", "0:2:", "1:1:", "1:2:"], "never sent so many"),
+            (&["0:0:", "0:1:", "1:0:", "0:2:", "1:1:", "1:2:"], "sent fewer records"),
             (&["0:0:", "5:0:"], "unknown producer"),
         ] {
             let error = check(log).expect_err(words);

@@ -51,7 +51,7 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
     for _ in 0..SETS {
         let allow_everyone = rng.below(2) == 0;
         let super_user = if rng.below(4) == 0 { "User:bob" } else { "User:root" };
-        // Apache Kafka stores each ACL once.
+        // Collect into a set to drop duplicates, because Apache Kafka stores each ACL only once.
         let acls: BTreeSet<Acl> = (0..rng.below(12)).map(|_| random_acl(&mut rng)).collect();
         let mut script = format!("new {super_user} {allow_everyone}\n");
         let mut image = Image::default();
@@ -98,7 +98,7 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
         questions.write_all(script.as_bytes())?;
         for expected in expected {
             let answer = next(expected.starts_with("any "))?;
-            ensure!(answer == expected, "Apache Kafka: {answer}\njudged:       {expected}\nafter\n{script}");
+            ensure!(answer == expected, "Apache Kafka: {answer}\nOttla:        {expected}\nafter\n{script}");
         }
     }
     Ok(format!("{} decisions compared, {allowed} requests for a named resource allowed", SETS * QUESTIONS))

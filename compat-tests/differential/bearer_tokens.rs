@@ -49,14 +49,14 @@ fn messages(signing: &EncodingKey) -> Result<Messages> {
     });
     let changes = [
         ("valid", json!({})),
-        ("a fraction of a second", json!({"exp": now as f64 + 7_200.5})),
+        ("a fractional expiry time", json!({"exp": now as f64 + 7_200.5})),
         ("expired", json!({"exp": now - 50})),
         ("expired a moment ago", json!({"exp": now - 10})),
-        ("without an end", json!({"exp": null})),
-        ("an end before the start", json!({"iat": now + 7_300})),
+        ("no expiry time", json!({"exp": null})),
+        ("expires before it is issued", json!({"iat": now + 7_300})),
         ("issued in the future", json!({"iat": now + 3_600})),
-        ("without a start", json!({"iat": null})),
-        ("an end as text", json!({"exp": "7200"})),
+        ("no issue time", json!({"iat": null})),
+        ("an expiry time as text", json!({"exp": "7200"})),
         ("not valid yet", json!({"nbf": now + 3_600})),
         ("no user", json!({"sub": null})),
         ("an empty user", json!({"sub": " "})),
@@ -102,13 +102,13 @@ fn messages(signing: &EncodingKey) -> Result<Messages> {
     for messages in [&mut unsecured, &mut signed] {
         let (_, valid) = messages.first().cloned().context("the list of messages is empty")?;
         for (label, message) in [
-            ("the user's own id", valid.replace("n,,", "n,a=alice,")),
-            ("another id", valid.replace("n,,", "n,a=bob,")),
+            ("the user as authorization id", valid.replace("n,,", "n,a=alice,")),
+            ("another authorization id", valid.replace("n,,", "n,a=bob,")),
             ("extensions", valid.replace("auth=", "traceId=1 2\x01auth=")),
             ("an invalid extension", valid.replace("auth=", "trace1=1\x01auth=")),
             ("no authorization", "n,,\x01\x01".to_owned()),
-            ("a confirmation without a reason", "\x01".to_owned()),
-            ("nothing", String::new()),
+            ("an acknowledgement without an error challenge", "\x01".to_owned()),
+            ("an empty message", String::new()),
         ] {
             messages.push((label.to_owned(), message));
         }
@@ -120,7 +120,7 @@ fn message(token: &str) -> String {
     format!("n,,\x01auth=Bearer {token}\x01\x01")
 }
 
-/// Encodes bytes as Base64 for URLs, without padding.
+/// Encodes bytes as URL-safe Base64, without padding.
 fn url(bytes: &[u8]) -> String {
     use base64::Engine as _;
     base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(bytes)

@@ -161,7 +161,7 @@ impl Client {
     /// Replaces a port in responses by a placeholder.
     ///
     /// # Errors
-    /// Never: a number is a valid pattern.
+    /// Never in practice: the port is compiled into a regular expression, and a number is always a valid one.
     pub fn name_port(&mut self, port: u16, name: &str) -> Result<()> {
         self.normalizer.name_port(port, name)
     }
@@ -324,7 +324,7 @@ impl Client {
             Ok(response) => {
                 let mut response = response.clone();
                 let mut records = Vec::new();
-                // Apache Kafka's response has rejected partitions last. That order is not specified.
+                // Sort topics and partitions: their order is unspecified, and Apache Kafka puts rejected ones last.
                 let normalizer = &mut self.normalizer;
                 response.responses.sort_by_key(|it| (it.topic.clone(), normalizer.normalize(&it.topic_id.to_string())));
                 response.responses.iter_mut().for_each(|it| it.partitions.sort_by_key(|it| it.partition_index));
@@ -425,7 +425,7 @@ impl Client {
         }
     }
 
-    /// Creates topics without recording, and waits until the broker has applied them.
+    /// Creates topics without recording a step, and waits until the broker has applied them.
     ///
     /// # Errors
     /// The broker rejects a topic.
@@ -437,7 +437,7 @@ impl Client {
         self.settle()
     }
 
-    /// Deletes topics without recording, and waits until the broker has applied the deletions.
+    /// Deletes topics without recording a step, and waits until the broker has applied the deletions.
     ///
     /// # Errors
     /// The broker rejects a topic.
@@ -462,7 +462,7 @@ impl Client {
             MetadataRequest::default().with_topics(Some(vec![requested])).with_allow_auto_topic_creation(false);
         let response = self.call(12, &request)?;
         let id = response.topics.first().map_or(Uuid::nil(), |topic| topic.topic_id);
-        // Assign the id's placeholder now, so that it is the same for both brokers.
+        // Recorded responses show ids as placeholders. Assign this id's now, so that both brokers get the same one.
         self.normalizer.normalize(&id.to_string());
         Ok(id)
     }
@@ -495,7 +495,7 @@ impl Client {
                 if since.left_of(TIMEOUT).is_none() {
                     bail!("the broker did not apply a configuration change in time");
                 }
-                // The active controller may have changed before the change was committed.
+                // Resend the change periodically: a controller failover may have lost it before it was committed.
                 if changed.left_of(RETRY_AFTER).is_none() {
                     changed = Stopwatch::start();
                     self.call(1, &change)?;

@@ -50,8 +50,8 @@ const ALTERATIONS: &[(&str, &[(Entity, Quotas)])] = &[
     ("an empty name", &[(&[("user", Some(""))], &[("producer_byte_rate", Some(1.0))])]),
     ("an address and a user", &[(&[("ip", None), ("user", None)], &[("connection_creation_rate", Some(1.0))])]),
     ("an unknown host", &[(&[("ip", Some("no such host"))], &[("connection_creation_rate", Some(1.0))])]),
-    ("a key of clients for an address", &[(ANY_ADDRESS, &[("producer_byte_rate", Some(1.0))])]),
-    ("a key of addresses for a user", &[(ALICE, &[("connection_creation_rate", Some(1.0))])]),
+    ("a client quota for an address", &[(ANY_ADDRESS, &[("producer_byte_rate", Some(1.0))])]),
+    ("an IP quota for a user", &[(ALICE, &[("connection_creation_rate", Some(1.0))])]),
     ("an unknown key", &[(ALICE, &[("byte_rate", Some(1.0))])]),
     ("an unknown key removed", &[(ALICE, &[("byte_rate", None)])]),
     ("zero", &[(ALICE, &[("producer_byte_rate", Some(0.0))])]),
@@ -74,9 +74,9 @@ const FILTERS: &[(&str, Filter)] = &[
     ("an unknown type", &[("group", 0, Some("a"))]),
     ("a type twice", &[("user", 1, None), ("user", 2, None)]),
     ("an address and a user", &[("user", 1, None), ("ip", 2, None)]),
-    ("no name", &[("user", 0, None)]),
-    ("a default with a name", &[("user", 1, Some("a"))]),
-    ("any with a name", &[("user", 2, Some("a"))]),
+    ("an exact match without a name", &[("user", 0, None)]),
+    ("a default match with a name", &[("user", 1, Some("a"))]),
+    ("a wildcard match with a name", &[("user", 2, Some("a"))]),
     ("an unknown match type", &[("user", 3, None)]),
 ];
 

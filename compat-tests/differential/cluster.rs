@@ -36,7 +36,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     producers(client, "ps", &[])?;
     producers(client, "ps", &[0, 0])?;
     producers(client, "bad name", &[0])?;
-    client.send("nothing", 0, &DescribeProducersRequest::default())?;
+    client.send("no topics", 0, &DescribeProducersRequest::default())?;
     for v in 0..=1 {
         for kinds in
             [&[][..], &[2], &[4], &[8], &[16], &[32], &[16, 32], &[0], &[1], &[3], &[99], &[-1], &[16, 99], &[2, 2]]
@@ -60,7 +60,7 @@ pub fn run(client: &mut Client) -> Result<()> {
         ("one", Some(vec![of("f", &[0])])),
         ("no partitions", Some(vec![of("f", &[])])),
         ("a wrong partition", Some(vec![of("f", &[99, -1])])),
-        ("nobody", Some(vec![of("nobody", &[0])])),
+        ("unknown topic", Some(vec![of("nobody", &[0])])),
         ("empty name", Some(vec![of("", &[0])])),
     ] {
         client.send(
@@ -95,16 +95,16 @@ fn pages(client: &mut Client) -> Result<()> {
     };
     for limit in [-1, 0, 1, 2, 3, 4, 6, 2000, i32::MAX] {
         for (label, topics, cursor) in [
-            ("three", &all[..], None),
+            ("three topics", &all[..], None),
             ("from the middle", &all[..], cursor("dtp-a", 1)),
-            ("from the last", &all[..], cursor("dtp-c", 0)),
-            ("from after a topic", &all[..], cursor("dtp-a", 3)),
+            ("from the last topic", &all[..], cursor("dtp-c", 0)),
+            ("from past the last partition of a topic", &all[..], cursor("dtp-a", 3)),
             ("from a topic that is not requested", &all[..], cursor("dtp-aa", 0)),
             ("from a topic after all others", &all[..], cursor("zz", 0)),
             ("from a negative partition", &all[..], cursor("dtp-a", -1)),
-            ("from no topic", &all[..], cursor("", 0)),
+            ("from a cursor without a topic", &all[..], cursor("", 0)),
             ("unknown", &["nobody", "dtp-a"][..], None),
-            ("from an unknown one", &["nobody"][..], cursor("nobody", 0)),
+            ("from an unknown topic", &["nobody"][..], cursor("nobody", 0)),
             ("bad name", &["bad name", "dtp-b"][..], None),
             ("empty name", &["", "dtp-b"][..], None),
             ("twice", &["dtp-b", "dtp-b"][..], None),
@@ -153,26 +153,26 @@ fn alter_log_dirs(client: &mut Client) -> Result<()> {
     let longest = "l".repeat(249);
     for v in 1..=2 {
         for (label, dirs) in [
-            ("nothing", vec![]),
+            ("no directories", vec![]),
             ("no topics", vec![of(&here, &[])]),
             ("no partitions", vec![of(&here, &[("f", &[])])]),
-            ("in its directory", vec![of(&here, &[("f", &[0])])]),
-            ("in their directory", vec![of(&here, &[("f", &[0, 1])])]),
+            ("one partition to its current directory", vec![of(&here, &[("f", &[0])])]),
+            ("two partitions to their current directory", vec![of(&here, &[("f", &[0, 1])])]),
             ("twice", vec![of(&here, &[("f", &[0, 0]), ("f", &[0])])]),
-            ("nowhere", vec![of("/nowhere", &[("f", &[0])])]),
+            ("an unknown directory", vec![of("/nowhere", &[("f", &[0])])]),
             ("no path", vec![of("", &[("f", &[0])])]),
             ("a trailing slash", vec![of(&format!("{here}/"), &[("f", &[0])])]),
             ("a relative path", vec![of("data-0", &[("f", &[0])])]),
             ("a wrong partition", vec![of(&here, &[("f", &[99])])]),
             ("a negative partition", vec![of(&here, &[("f", &[-1])])]),
-            ("nobody", vec![of(&here, &[("nobody", &[0])])]),
-            ("an unknown topic, nowhere", vec![of("/nowhere", &[("nobody", &[0])])]),
+            ("an unknown topic", vec![of(&here, &[("nobody", &[0])])]),
+            ("an unknown topic, to an unknown directory", vec![of("/nowhere", &[("nobody", &[0])])]),
             ("a bad name", vec![of(&here, &[("bad name", &[0])])]),
             ("an empty name", vec![of(&here, &[("", &[0])])]),
             ("a name too long to move", vec![of(&here, &[(&longest, &[0])])]),
-            ("a name too long to move, nowhere", vec![of("/nowhere", &[(&longest, &[0])])]),
+            ("a name too long to move, to an unknown directory", vec![of("/nowhere", &[(&longest, &[0])])]),
             ("the last of two directories counts", vec![of("/nowhere", &[("f", &[0])]), of(&here, &[("f", &[0])])]),
-            ("the other one last", vec![of(&here, &[("f", &[0])]), of("/nowhere", &[("f", &[0])])]),
+            ("two directories, the unknown one last", vec![of(&here, &[("f", &[0])]), of("/nowhere", &[("f", &[0])])]),
             ("the metadata log", vec![of(&here, &[("__cluster_metadata", &[0])])]),
         ] {
             let request = AlterReplicaLogDirsRequest::default().with_dirs(dirs);
@@ -197,7 +197,7 @@ fn log_dirs(client: &mut Client) -> Result<()> {
             ("twice", Some(vec![of("f", &[0, 0])])),
             ("no partitions", Some(vec![of("f", &[])])),
             ("wrong partition", Some(vec![of("f", &[99, -1])])),
-            ("nobody", Some(vec![of("nobody", &[0])])),
+            ("unknown topic", Some(vec![of("nobody", &[0])])),
             ("all", None),
         ] {
             let request = DescribeLogDirsRequest::default().with_topics(topics);
@@ -216,8 +216,8 @@ fn log_dirs(client: &mut Client) -> Result<()> {
             })?;
         }
     }
-    // DescribeLogDirs v5 also reports whether a directory is cordoned (KIP-1066).
-    for (label, topics) in [("none", vec![]), ("one", vec![of("f", &[0])]), ("nobody", vec![of("nobody", &[0])])] {
+    // Test DescribeLogDirs v5 too, which adds whether a directory is cordoned (KIP-1066).
+    for (label, topics) in [("none", vec![]), ("one", vec![of("f", &[0])]), ("unknown", vec![of("nobody", &[0])])] {
         let request = DescribeLogDirsRequest::default().with_topics(Some(topics));
         client.send_newer(label, 5, 4, &request, |line| !line.contains("bytes: "))?;
     }

@@ -16,7 +16,8 @@ const OWN_SCRIPTS: [&str; 3] = ["three:", "trouble:", "controller:"];
 const PRINTED: usize = 400;
 
 /// Compares two runs of a script. Each line that only one side has must match an entry of [`LISTED`], and each entry
-/// for this script must match a line.
+/// for this script must match a line. `expected` comes from Apache Kafka, and `actual` from `judged`, the broker under
+/// test.
 ///
 /// # Errors
 /// There are unlisted differences or unused entries; the error lists them.
@@ -77,7 +78,7 @@ pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> 
         return Ok(format!("{} responses compared, {differ} with listed differences", actual.len()));
     }
     faults.truncate(PRINTED);
-    bail!("{differing} of {} responses differ (-: Apache Kafka, +: judged)\n{}", actual.len(), faults.join("\n"))
+    bail!("{differing} of {} responses differ (-: Apache Kafka, +: under test)\n{}", actual.len(), faults.join("\n"))
 }
 
 /// Checks that the script sends every advertised version of every API.
@@ -87,7 +88,7 @@ pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> 
 pub fn coverage(steps: &[Step], advertised: &[(i16, i16, i16)]) -> Result<()> {
     let sent: BTreeSet<(i16, i16)> = steps.iter().filter_map(|step| step.api).collect();
     let all = advertised.iter().flat_map(|(key, low, high)| (*low..=*high).map(|version| (*key, version)));
-    // Produce is advertised from v0 on, but served only from v3 on (KIP-896).
+    // Skip Produce (API key 0) v0 to v2, which are advertised but not served (KIP-896).
     let served = all.filter(|(key, version)| *key != 0 || *version >= 3);
     let missing: Vec<_> = served.filter(|it| !sent.contains(it)).collect();
     ensure!(missing.is_empty(), "the script never sends these supported versions (API key, version): {missing:?}");

@@ -29,7 +29,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     for (codec, name, streams) in codecs {
         for (label, stream) in streams {
             let batch = batch_with_payload(codec, &stream, 3, None, TIME)?;
-            let partition = partitions.next().context("more streams than partitions")?;
+            let partition = partitions.next().context("the topic has too few partitions for all payloads")?;
             client.send(&format!("{name}: {label}"), 9, &produce(TOPIC, partition, batch))?;
         }
     }
@@ -58,7 +58,7 @@ fn gzip(records: &[u8]) -> Result<Streams> {
         ("bytes after its end", [&whole[..], b"more"].concat()),
         ("many bytes after its end", [&whole[..], &[7; 100]].concat()),
         ("two members", [member(first)?, member(second)?].concat()),
-        ("an empty member after it", [whole.clone(), member(b"")?].concat()),
+        ("a trailing empty member", [whole.clone(), member(b"")?].concat()),
         ("a wrong checksum", wrong),
         ("no checksum", cut(&whole, 8)),
         ("an incomplete checksum", cut(&whole, 2)),
@@ -76,8 +76,8 @@ fn snappy(records: &[u8]) -> Result<Streams> {
         ("as Java writes it", framed(std::slice::from_ref(&whole))),
         ("one block without a frame", snap::raw::Encoder::new().compress_vec(records)?),
         ("two blocks", framed(&[block(first)?, block(second)?])),
-        ("another frame after it", [framed(&[block(first)?]), framed(&[block(second)?])].concat()),
-        ("an empty block after it", framed(&[whole.clone(), block(b"")?])),
+        ("two frames", [framed(&[block(first)?]), framed(&[block(second)?])].concat()),
+        ("a trailing empty block", framed(&[whole.clone(), block(b"")?])),
         ("bytes after its end", framed(&[whole.clone(), vec![0, 0]])),
         ("an incomplete block", framed(&[cut(&whole, 3)])),
         ("no blocks", framed(&[])),
@@ -122,8 +122,8 @@ fn zstd(records: &[u8]) -> Result<Streams> {
         ("as usual", whole.clone()),
         ("with a checksum", checked.finish()?),
         ("two frames", [frame(first)?, frame(second)?].concat()),
-        ("a skippable frame before it", [&b"\x50\x2a\x4d\x18\x04\0\0\0skip"[..], &whole].concat()),
+        ("a leading skippable frame", [&b"\x50\x2a\x4d\x18\x04\0\0\0skip"[..], &whole].concat()),
         ("bytes after its end", [&whole[..], b"more"].concat()),
-        ("an incomplete end", cut(&whole, 2)),
+        ("a truncated frame", cut(&whole, 2)),
     ])
 }

@@ -99,8 +99,8 @@ pub fn describe(client: &mut Client) -> Result<()> {
             .with_resource_type(2)
             .with_resource_name(s("c-set"))
             .with_configuration_keys(Some(vec![s("retention.ms"), s("retention.ms")]));
-        client.send("twice", v, &DescribeConfigsRequest::default().with_resources(vec![twice.clone(), twice]))?;
-        client.send("none", v, &DescribeConfigsRequest::default())?;
+        client.send("duplicates", v, &DescribeConfigsRequest::default().with_resources(vec![twice.clone(), twice]))?;
+        client.send("no resources", v, &DescribeConfigsRequest::default())?;
     }
     Ok(())
 }
@@ -193,7 +193,8 @@ const CHANGES: &[(i8, &str, &str, i8, Option<&str>)] = &[
     (4, "7", "leader.replication.throttled.rate", 0, Some("1000")),
     (4, "7", "leader.replication.throttled.rate", 0, Some("-1")),
     (4, "7", "metric.reporters", 2, Some("x.Y")),
-    // Only Ottla accepts the unknown class. Deleting the key makes the configurations of both brokers equal again.
+    // Ottla accepts the unknown class above and Apache Kafka does not, so delete the key to make their configurations
+    // equal again.
     (4, "7", "metric.reporters", 1, None),
     (4, "7", "num.network.threads", 0, Some("4")),
     (4, "7", "num.network.threads", 0, Some("x")),
@@ -257,7 +258,8 @@ fn incremental(client: &mut Client) -> Result<()> {
         for (kind, resource, key, operation, value) in CHANGES {
             let request = set(*kind, resource, &[(key, *operation, *value)]);
             let label = format!("{kind} {resource} {key} {operation} {value:?}");
-            // The bounds of thread counts depend on the current value.
+            // A new thread count is validated against the current one, so wait until the previous change has been
+            // applied.
             if key.ends_with("threads") {
                 client.settle()?;
             }
@@ -268,7 +270,7 @@ fn incremental(client: &mut Client) -> Result<()> {
         for resource in RESOURCES {
             one(client, "changed", 4, *resource, None, true, false)?;
         }
-        client.send("none", v, &kafka_protocol::messages::IncrementalAlterConfigsRequest::default())?;
+        client.send("no resources", v, &kafka_protocol::messages::IncrementalAlterConfigsRequest::default())?;
         client.send("no configs", v, &set(2, "c-plain", &[]))?;
         client.send(
             "a key twice",
@@ -291,7 +293,7 @@ fn incremental(client: &mut Client) -> Result<()> {
             it.responses.sort_by(|a, b| a.resource_name.cmp(&b.resource_name))
         })?;
         client.settle()?;
-        one(client, "in the end", 4, (2, "c-plain"), None, true, false)?;
+        one(client, "after the incremental changes", 4, (2, "c-plain"), None, true, false)?;
     }
     Ok(())
 }
@@ -309,25 +311,25 @@ fn legacy(client: &mut Client) -> Result<()> {
             AlterConfigsRequest::default().with_resources(vec![resource])
         };
         let cases: Vec<(&str, AlterConfigsRequest)> = vec![
-            ("two", request(2, "c-old", &[("retention.ms", Some("5")), ("segment.ms", Some("6"))])),
-            ("another", request(2, "c-old", &[("cleanup.policy", Some("compact"))])),
-            ("null", request(2, "c-old", &[("retention.ms", None)])),
+            ("two keys", request(2, "c-old", &[("retention.ms", Some("5")), ("segment.ms", Some("6"))])),
+            ("another key", request(2, "c-old", &[("cleanup.policy", Some("compact"))])),
+            ("null value", request(2, "c-old", &[("retention.ms", None)])),
             ("bad value", request(2, "c-old", &[("retention.ms", Some("x"))])),
             ("bad key", request(2, "c-old", &[("no.such.key", Some("x"))])),
-            ("twice", request(2, "c-old", &[("retention.ms", Some("5")), ("retention.ms", Some("6"))])),
-            ("nobody", request(2, "nobody", &[("retention.ms", Some("5"))])),
+            ("a key twice", request(2, "c-old", &[("retention.ms", Some("5")), ("retention.ms", Some("6"))])),
+            ("unknown topic", request(2, "nobody", &[("retention.ms", Some("5"))])),
             ("empty name", request(2, "", &[("retention.ms", Some("5"))])),
             ("broker", request(4, "7", &[("background.threads", Some("11"))])),
             ("broker, read only", request(4, "7", &[("node.id", Some("11"))])),
             ("all brokers", request(4, "", &[("background.threads", Some("13"))])),
             ("another broker", request(4, "8", &[("background.threads", Some("13"))])),
-            ("broker x", request(4, "x", &[("background.threads", Some("13"))])),
+            ("non-numeric broker id", request(4, "x", &[("background.threads", Some("13"))])),
             ("logger", request(8, "7", &[("root", Some("INFO"))])),
             ("metrics", request(16, "metrics", &[("interval.ms", Some("2000"))])),
             ("group", request(32, "group", &[("consumer.session.timeout.ms", Some("50000"))])),
-            ("unknown kind", request(99, "x", &[("a", Some("b"))])),
-            ("kind 0", request(0, "x", &[("a", Some("b"))])),
-            ("nothing", AlterConfigsRequest::default()),
+            ("unknown resource type", request(99, "x", &[("a", Some("b"))])),
+            ("resource type 0", request(0, "x", &[("a", Some("b"))])),
+            ("no resources", AlterConfigsRequest::default()),
             ("clear", request(2, "c-old", &[])),
         ];
         for (label, request) in cases {

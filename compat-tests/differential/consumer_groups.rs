@@ -107,7 +107,7 @@ fn send_version(
 fn sort(response: &mut ConsumerGroupDescribeResponse) {
     response.groups.sort_by_key(|group| group.group_id.0.clone());
     for group in &mut response.groups {
-        // Members with random ids from the coordinator come last.
+        // Sort by id length first, so that members with long random ids from the coordinator come last.
         group.members.sort_by_key(|it| (it.member_id.len(), it.member_id.clone()));
         for member in &mut group.members {
             member.subscribed_topic_names.sort();
@@ -131,7 +131,7 @@ fn describe(client: &mut Client, label: &str, group: &str) -> Result<()> {
     Ok(())
 }
 
-/// Invalid heartbeats, in both versions.
+/// Sends invalid heartbeats in ConsumerGroupHeartbeat v0 and v1.
 fn rejected(client: &mut Client) -> Result<()> {
     let id = client.id(TOPIC)?;
     let good = joins("refused", "me", &[TOPIC]);
@@ -141,8 +141,8 @@ fn rejected(client: &mut Client) -> Result<()> {
         ("no member id, at an epoch", heartbeat("refused", "", 3)),
         ("no member id, leaving", heartbeat("refused", "", -1)),
         ("a blank member id, leaving", heartbeat("refused", " ", -1)),
-        ("no instance", good.clone().with_instance_id(Some(s("")))),
-        ("no rack", good.clone().with_rack_id(Some(s(" ")))),
+        ("an empty instance id", good.clone().with_instance_id(Some(s("")))),
+        ("a blank rack id", good.clone().with_rack_id(Some(s(" ")))),
         ("no timeout", good.clone().with_rebalance_timeout_ms(-1)),
         ("null partitions", good.clone().with_topic_partitions(None)),
         ("owned partitions", owns(good.clone(), &[(id, &[0])])),
@@ -152,7 +152,7 @@ fn rejected(client: &mut Client) -> Result<()> {
         ("an unknown assignor", good.clone().with_server_assignor(Some(s("odd")))),
         ("an empty assignor", good.clone().with_server_assignor(Some(s("")))),
         ("an assignor in capitals", good.clone().with_server_assignor(Some(s("RANGE")))),
-        ("of no group", heartbeat("refused", "me", 5)),
+        ("heartbeat to an unknown group", heartbeat("refused", "me", 5)),
         ("leaves an unknown group", heartbeat("refused", "me", -1)),
         ("temporary leave of an unknown group", heartbeat("refused", "me", -2).with_instance_id(Some(s("i")))),
     ];
@@ -161,13 +161,13 @@ fn rejected(client: &mut Client) -> Result<()> {
             send_version(client, label, version, request)?;
         }
     }
-    // From v1 on, the client must generate the member id.
+    // Send this only in v1, where the client must generate the member id. In v0 an empty id is valid.
     send(client, "joins without a member id", &good.with_member_id(s("")))?;
     describe(client, "no group", "refused")?;
     describe(client, "of an empty name", "")?;
     for version in 0..=1 {
-        client.send("of none", version, &describes(&[]))?;
-        client.send_sorted("of many", version, &describes(&["refused", "", "another"]), sort)?;
+        client.send("an empty group list", version, &describes(&[]))?;
+        client.send_sorted("several groups", version, &describes(&["refused", "", "another"]), sort)?;
     }
     Ok(())
 }
@@ -225,7 +225,7 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
         send_version(client, label, version, request)?;
     }
     describe(client, "of two topics", group)?;
-    // DescribeGroups is for classic groups only.
+    // DescribeGroups is for classic groups only, so compare how the brokers respond for a consumer group.
     for version in [5, 6] {
         client.send(
             "a consumer group",
@@ -237,7 +237,7 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
     client.send("with a member", 2, &delete)?;
     send_version(client, "leaves", version, &heartbeat(group, me, -1))?;
     send_version(client, "leaves again", version, &heartbeat(group, me, -1))?;
-    send_version(client, "heartbeat after all", version, &heartbeat(group, me, 5))?;
+    send_version(client, "heartbeat after leaving", version, &heartbeat(group, me, 5))?;
     describe(client, "empty", group)?;
     send_version(client, "returns", version, &joins(group, "me too", &[TOPIC]).with_server_assignor(Some(s("range"))))?;
     send_version(client, "leaves", version, &heartbeat(group, "me too", -1))?;
@@ -272,8 +272,8 @@ fn three_members(client: &mut Client) -> Result<()> {
     describe(client, "both have their partitions", group)?;
     send(client, "the third", &joins(group, "c", &[TOPIC]))?;
     describe(client, "three, reconciling", group)?;
-    send(client, "the first at three", &heartbeat(group, "a", 3))?;
-    send(client, "the second at three", &heartbeat(group, "b", 3))?;
+    send(client, "the first heartbeats after the third joined", &heartbeat(group, "a", 3))?;
+    send(client, "the second heartbeats after the third joined", &heartbeat(group, "b", 3))?;
     send(client, "the third waits", &heartbeat(group, "c", 4))?;
     describe(client, "three, revoking", group)?;
     // Each member revokes what is not in its target assignment.
@@ -291,7 +291,7 @@ fn three_members(client: &mut Client) -> Result<()> {
     send(client, "the first gets more", &heartbeat(group, "a", 4))?;
     send(client, "the third gets more", &heartbeat(group, "c", 4))?;
     describe(client, "two are left", group)?;
-    // A fenced member joins again with the same id and owns nothing.
+    // Rejoin as a fenced member would: with the same member id, epoch 0 and no partitions.
     send(client, "the first joins again", &joins(group, "a", &[TOPIC]))?;
     describe(client, "after a member joined again", group)?;
     for member in ["a", "c"] {
@@ -310,7 +310,7 @@ fn several_topics(client: &mut Client) -> Result<()> {
         send(client, "subscribes to the other topic", &joins("c", &[OTHER]))?;
         send(client, "subscribes to nothing", &joins("d", &[]))?;
         send(client, "subscribes to an unknown topic", &joins("e", &["no-such-topic"]))?;
-        describe(client, "of five", group)?;
+        describe(client, "five members", group)?;
         send(client, "gets its new assignment", &heartbeat(group, "a", 2))?;
         send(client, "has revoked all partitions", &owns(heartbeat(group, "a", 2), &[]))?;
         for member in ["b", "c", "d"] {
@@ -319,7 +319,7 @@ fn several_topics(client: &mut Client) -> Result<()> {
             let epoch = members.filter(|it| &*it.member_id == member).map(|it| it.member_epoch).max().unwrap_or(0);
             send(client, "gets the assignment", &heartbeat(group, member, epoch))?;
         }
-        describe(client, "of five, later", group)?;
+        describe(client, "five members, after heartbeats", group)?;
         for member in ["a", "b", "c", "d", "e"] {
             send(client, "leaves", &heartbeat(group, member, -1))?;
         }
@@ -372,7 +372,7 @@ fn static_members(client: &mut Client) -> Result<()> {
         ("returns with another subscription", of(joins(group, "a3", &[OTHER]), "a")),
         ("leaves temporarily", of(heartbeat(group, "a2", -2), "a")),
         ("returns with another subscription", of(joins(group, "a3", &[OTHER]), "a")),
-        ("the second at the next", of(heartbeat(group, "b1", 3), "b")),
+        ("the second heartbeats after the subscription change", of(heartbeat(group, "b1", 3), "b")),
         ("leaves permanently", of(heartbeat(group, "a3", -1), "a")),
         ("leaves permanently", of(heartbeat(group, "b1", -1), "b")),
     ];
@@ -417,7 +417,7 @@ fn offsets(client: &mut Client) -> Result<()> {
         ("as the other", "b", 3),
         ("as the other, with a stale epoch", "b", 2),
         ("as an unknown member", "stranger", 2),
-        ("from outside", "", -1),
+        ("as a non-member", "", -1),
         ("a member id without an epoch", "a", -1),
         ("at epoch 0", "a", 0),
     ];
@@ -455,9 +455,9 @@ fn offsets(client: &mut Client) -> Result<()> {
     for member in ["a", "b"] {
         send(client, "leaves", &heartbeat(group, member, -1))?;
     }
-    client.send("from outside an empty group", 9, &OffsetCommit(commit(group, "", -1, 40)))?;
+    client.send("as a non-member of an empty group", 9, &OffsetCommit(commit(group, "", -1, 40)))?;
     client.send("as a member that has left", 9, &OffsetCommit(commit(group, "a", 3, 50)))?;
-    client.send("from outside an empty group", 9, &OffsetFetch(fetch(group, None, -1)))?;
+    client.send("as a non-member of an empty group", 9, &OffsetFetch(fetch(group, None, -1)))?;
     client.send("of an empty group", 0, &forget(TOPIC))?;
     Ok(())
 }
@@ -517,7 +517,7 @@ fn list_groups(client: &mut Client) -> Result<()> {
     let filters: [(&str, &[&str], &[&str]); 8] = [
         ("all", &[], &[]),
         ("consumer groups", &[], &["consumer"]),
-        ("in any case", &[], &["CONSUMER"]),
+        ("a type in capitals", &[], &["CONSUMER"]),
         ("both types", &[], &["classic", "consumer"]),
         ("stable ones", &["Stable"], &["consumer"]),
         ("reconciling ones", &["reconciling"], &[]),

@@ -64,17 +64,17 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
 fn metadata_log(client: &mut Client, cluster: &str, current_epoch: i32) -> Result<()> {
     for v in [13, 15, 16, 17] {
         for (label, id, partition, offset, epoch, last, cluster_id) in [
-            ("far after its end", METADATA_LOG, 0, 1 << 40, current_epoch, current_epoch, cluster),
+            ("far after the log end offset", METADATA_LOG, 0, 1 << 40, current_epoch, current_epoch, cluster),
             ("below zero", METADATA_LOG, 0, -5, current_epoch, current_epoch, cluster),
             ("without an epoch", METADATA_LOG, 0, 0, -1, 0, cluster),
             ("without a last epoch", METADATA_LOG, 0, 0, current_epoch, -1, cluster),
             ("another partition", METADATA_LOG, 1, 0, current_epoch, 0, cluster),
             ("another topic", Uuid::from_u128(99), 0, 0, current_epoch, 0, cluster),
             ("no topic", Uuid::nil(), 0, 0, current_epoch, 0, cluster),
-            ("an epoch to come", METADATA_LOG, 0, 0, 1000, 0, cluster),
-            ("an epoch that is over", METADATA_LOG, 0, 0, 0, 0, cluster),
-            ("a last epoch to come", METADATA_LOG, 0, 5, current_epoch, 1000, cluster),
-            ("of another cluster", METADATA_LOG, 0, 0, current_epoch, 0, "another"),
+            ("an epoch in the future", METADATA_LOG, 0, 0, 1000, 0, cluster),
+            ("an epoch in the past", METADATA_LOG, 0, 0, 0, 0, cluster),
+            ("a last epoch in the future", METADATA_LOG, 0, 5, current_epoch, 1000, cluster),
+            ("wrong cluster id", METADATA_LOG, 0, 0, current_epoch, 0, "another"),
         ] {
             let part = FetchPartition::default()
                 .with_partition(partition)
@@ -96,9 +96,9 @@ fn metadata_log(client: &mut Client, cluster: &str, current_epoch: i32) -> Resul
             };
             client.send_sorted(label, v, &request, |response| {
                 for part in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                    // Mask log positions and epochs, which depend on timing.
+                    // Mask records, offsets and epochs, which depend on timing.
                     part.records = None;
-                    // The metadata log has no transactions: null and empty mean the same.
+                    // The metadata log has no aborted transactions, so ignore whether the list is null or empty.
                     part.aborted_transactions = None;
                     part.high_watermark = part.high_watermark.signum();
                     part.log_start_offset = part.log_start_offset.signum();
@@ -118,9 +118,9 @@ fn snapshots(client: &mut Client, cluster: &str) -> Result<()> {
             ("one that does not exist", "__cluster_metadata", 0, -1, cluster),
             ("another partition", "__cluster_metadata", 1, -1, cluster),
             ("another topic", "led", 0, -1, cluster),
-            ("an epoch to come", "__cluster_metadata", 0, 1000, cluster),
-            ("an epoch that is over", "__cluster_metadata", 0, 0, cluster),
-            ("of another cluster", "__cluster_metadata", 0, -1, "another"),
+            ("an epoch in the future", "__cluster_metadata", 0, 1000, cluster),
+            ("an epoch in the past", "__cluster_metadata", 0, 0, cluster),
+            ("wrong cluster id", "__cluster_metadata", 0, -1, "another"),
         ] {
             let part = PartitionSnapshot::default()
                 .with_partition(partition)
@@ -160,7 +160,7 @@ fn brokers(client: &mut Client) -> Result<()> {
     for v in 0..=4 {
         let request =
             BrokerRegistrationRequest::default().with_broker_id(BrokerId(UNKNOWN_BROKER)).with_cluster_id(s("another"));
-        client.send("of another cluster", v, &request)?;
+        client.send("wrong cluster id", v, &request)?;
     }
     Ok(())
 }
@@ -169,8 +169,8 @@ fn partitions(client: &mut Client, led: Uuid) -> Result<()> {
     for v in 2..=3 {
         for (label, broker, epoch, id, partition, leader_epoch) in [
             ("by an unknown broker", UNKNOWN_BROKER, 0, led, 0, 0),
-            ("with an old epoch", NODE, 0, led, 0, 0),
-            ("with an epoch to come", NODE, 1 << 40, led, 0, 0),
+            ("with a stale broker epoch", NODE, 0, led, 0, 0),
+            ("with a future broker epoch", NODE, 1 << 40, led, 0, 0),
         ] {
             let mut part = PartitionData::default()
                 .with_partition_index(partition)

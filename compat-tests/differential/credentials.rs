@@ -26,12 +26,12 @@ type Upsertions = &'static [(&'static str, i8, i32)];
 pub fn run(client: &mut Client) -> Result<()> {
     describe(client)?;
     let changes: &[(&str, Deletions, Upsertions)] = &[
-        ("nothing", &[], &[]),
-        ("new ones", &[], &[("alice", 1, 4_096), ("bob", 2, 16_384)]),
+        ("no changes", &[], &[]),
+        ("new users", &[], &[("alice", 1, 4_096), ("bob", 2, 16_384)]),
         ("another mechanism", &[], &[("alice", 2, 8_192)]),
         ("invalid iterations", &[], &[("carol", 1, 4_095), ("dave", 1, 16_385), ("erin", 1, -1)]),
         ("invalid users and mechanisms", &[("", 1), ("alice", 3)], &[("carol", 0, 4_096), ("dave", -1, 4_096)]),
-        ("users twice", &[("alice", 1)], &[("alice", 1, 4_096), ("bob", 1, 4_096), ("bob", 2, 4_096)]),
+        ("duplicate users", &[("alice", 1)], &[("alice", 1, 4_096), ("bob", 1, 4_096), ("bob", 2, 4_096)]),
         ("an invalid change before a valid one", &[("carol", 1)], &[("carol", 1, 4_096)]),
         ("deletions", &[("alice", 1), ("bob", 1), ("nobody", 1)], &[]),
     ];
@@ -97,7 +97,7 @@ fn describe(client: &mut Client) -> Result<()> {
         let request = DescribeUserScramCredentialsRequest::default().with_users(users);
         client.send_sorted(label, 0, &request, |it| {
             it.results.sort_by(|a, b| a.user.cmp(&b.user));
-            // Apache Kafka returns the mechanisms in an order that varies between JVM runs.
+            // Sort the mechanisms too: Apache Kafka returns them in an order that varies between JVM runs.
             it.results.iter_mut().for_each(|user| user.credential_infos.sort_by_key(|info| info.mechanism));
         })?;
     }

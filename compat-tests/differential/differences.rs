@@ -1,6 +1,6 @@
 //! Differences between the responses of Ottla and Apache Kafka, each with its reason. The list may only shrink.
 
-/// A line that is allowed to appear in the response of one broker but not of the other.
+/// A line that may appear in only one broker's response. Responses are compared as text, line by line.
 pub struct Difference {
     /// Regular expression for the label of the step. Labels of steps on a cluster begin with `three:` or `trouble:`,
     /// those on the controller listener with `controller:`.
@@ -15,7 +15,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^trouble: Heartbeat v4 .*, in trouble$",
         line: r"^error_code",
-        reason: "A heartbeat writes nothing, so it does not depend on commits that are not replicated in time; Apache Kafka returns COORDINATOR_NOT_AVAILABLE.",
+        reason: "A heartbeat writes nothing, so it succeeds even while offset commits time out; Apache Kafka returns COORDINATOR_NOT_AVAILABLE.",
     },
     Difference {
         step: r"^lifecycle: (Produce v9 the producer of the old topic (continues|starts at sequence 0)|Fetch v12 recreated and written, .*|DescribeProducers v0 life .*)$",
@@ -125,13 +125,13 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^controller: DescribeCluster v0 endpoints 1$",
         line: r"error_code",
-        reason: "A controller returns MISMATCHED_ENDPOINT_TYPE to a request for brokers in version 0 too, which has no endpoint type; Apache Kafka \
+        reason: "A controller returns MISMATCHED_ENDPOINT_TYPE to a request for brokers even in v0, which has no endpoint type; Apache Kafka \
                  returns INVALID_REQUEST.",
     },
     Difference {
         step: r"^controller: Fetch v1[3-7] (below zero|without an? |an epoch |a last epoch |far after )",
         line: r"",
-        reason: "For an offset or epoch of the metadata log that is negative or too large, the response has the diverging epoch or the epoch's own \
-                 error; Apache Kafka returns INVALID_REQUEST, a log start offset of 0 with errors, and endpoints only from version 17 on.",
+        reason: "For an offset or epoch of the metadata log that is negative or too large, the response has the diverging epoch or a leader epoch \
+                 error; Apache Kafka returns INVALID_REQUEST, a log start offset of 0 with errors, and endpoints only from Fetch v17 on.",
     },
 ];

@@ -101,12 +101,12 @@ fn single(client: &mut Client) -> Result<()> {
         for isolation in [0, 1] {
             let requested = versioned(vec![part(0, 18), part(1, 99), part(2, 0), part(9, 0)]);
             client.fetch(
-                &format!("isolation {isolation} of nothing"),
+                &format!("isolation {isolation} with no records to return"),
                 v,
                 &requested.with_isolation_level(isolation),
             )?;
         }
-        client.fetch("wrong partition", v, &versioned(vec![part(9, 0), part(0, 15)]))?;
+        client.fetch("unknown partition", v, &versioned(vec![part(9, 0), part(0, 15)]))?;
         client.fetch("negative partition", v, &versioned(vec![part(-1, 0)]))?;
         client.fetch("empty partition", v, &versioned(vec![part(2, 0)]))?;
         client.fetch("empty partition above its end", v, &versioned(vec![part(2, 1)]))?;
@@ -120,10 +120,10 @@ fn single(client: &mut Client) -> Result<()> {
             if v < 13 { fetch("nobody", vec![part(0, 0)]) } else { by_id(versioned(vec![part(0, 0)]), UNKNOWN_ID) };
         client.fetch("unknown topic", v, &wrong)?;
         let none = if v < 13 { fetch("", vec![part(0, 0)]) } else { by_id(versioned(vec![part(0, 0)]), Uuid::nil()) };
-        client.fetch("no topic", v, &none)?;
+        client.fetch("empty topic name or id", v, &none)?;
         let mut mixed = versioned(vec![part(0, 15)]);
         mixed.topics.extend(wrong.topics.clone());
-        client.fetch("known and unknown", v, &mixed)?;
+        client.fetch("known and unknown topic", v, &mixed)?;
         for epoch in [0, 1, 100, -1, -2] {
             client.fetch(
                 &format!("current epoch {epoch}"),
@@ -180,7 +180,7 @@ fn sessions(client: &mut Client) -> Result<()> {
             request.topics.extend(versioned(v, empty, "f-empty", vec![part(0, 0)]).topics);
             request
         };
-        let Some(first) = client.fetch("opens", v, &start(v))? else { continue };
+        let Some(first) = client.fetch("opens a session", v, &start(v))? else { continue };
         let id = first.session_id;
         let next = |epoch: i32, topics: Vec<FetchTopic>| {
             start(v).with_topics(topics).with_session_id(id).with_session_epoch(epoch)
@@ -194,48 +194,48 @@ fn sessions(client: &mut Client) -> Result<()> {
         client.fetch("no new records", v, &next(3, vec![]))?;
         client.call(9, &produce("f", 2, draft(&[1]).bytes()?))?;
         client.fetch("new records", v, &next(4, vec![]))?;
-        client.fetch("an old epoch", v, &next(4, vec![]))?;
-        client.fetch("a later epoch", v, &next(9, vec![]))?;
-        client.fetch("continues nevertheless", v, &next(5, versioned(v, f, "f", vec![part(2, 0)]).topics))?;
+        client.fetch("a stale session epoch", v, &next(4, vec![]))?;
+        client.fetch("a future session epoch", v, &next(9, vec![]))?;
+        client.fetch("the right session epoch", v, &next(5, versioned(v, f, "f", vec![part(2, 0)]).topics))?;
         client.fetch("adds a topic", v, &next(6, versioned(v, other, "f-other", vec![part(0, 4)]).topics))?;
         client.fetch(
-            "adds an unknown one",
+            "adds an unknown topic",
             v,
             &next(7, versioned(v, UNKNOWN_ID, "nobody", vec![part(0, 4)]).topics),
         )?;
         client.fetch("returns the error again", v, &next(8, vec![]))?;
         client.fetch(
-            "forgets the unknown one",
+            "forgets the unknown topic",
             v,
             &next(9, vec![]).with_forgotten_topics_data(vec![forget("nobody", UNKNOWN_ID, &[0])]),
         )?;
         client.fetch(
-            "forgets two",
+            "forgets partitions of two topics",
             v,
             &next(10, vec![])
                 .with_forgotten_topics_data(vec![forget("f", f, &[0, 1, 9]), forget("f-other", other, &[0])]),
         )?;
         client.fetch(
-            "forgets what it never had",
+            "forgets a topic that is not in the session",
             v,
             &next(11, vec![]).with_forgotten_topics_data(vec![forget("x", UNKNOWN_ID, &[0])]),
         )?;
         client.fetch("an offset out of range", v, &next(12, versioned(v, f, "f", vec![part(2, 99)]).topics))?;
         client.fetch("again out of range", v, &next(13, vec![]))?;
-        client.fetch("a wrong partition", v, &next(14, versioned(v, f, "f", vec![part(77, 0)]).topics))?;
+        client.fetch("adds an unknown partition", v, &next(14, versioned(v, f, "f", vec![part(77, 0)]).topics))?;
         if v >= 13 {
             client.fetch("by name after ids", 12, &next(15, vec![]).with_session_id(id))?;
         } else {
             client.fetch("by id after names", 13, &next(15, vec![]).with_session_id(id))?;
         }
-        client.fetch("continues after that", v, &next(16, vec![]))?;
-        client.fetch("closes", v, &next(-1, vec![]))?;
-        client.fetch("is closed", v, &next(17, vec![]))?;
-        let Some(again) = client.fetch("opens again", v, &start(v))? else { continue };
+        client.fetch("continues after mixing names and ids", v, &next(16, vec![]))?;
+        client.fetch("closes the session", v, &next(-1, vec![]))?;
+        client.fetch("uses the closed session", v, &next(17, vec![]))?;
+        let Some(again) = client.fetch("opens a second session", v, &start(v))? else { continue };
         let replacement = start(v).with_session_id(again.session_id).with_session_epoch(0);
-        client.fetch("replaces the other session", v, &replacement)?;
+        client.fetch("replaces the second session", v, &replacement)?;
         client.fetch("the replaced session", v, &next(1, vec![]).with_session_id(again.session_id))?;
-        client.fetch("of nothing", v, &start(v).with_topics(vec![]))?;
+        client.fetch("opens a session without topics", v, &start(v).with_topics(vec![]))?;
     }
     Ok(())
 }
@@ -261,9 +261,9 @@ fn deleted(client: &mut Client) -> Result<()> {
         )?;
         client.fetch("a new session with the deleted topic", v, &start)?;
         client.create(&[topic("f-gone", 1)])?;
-        client.fetch("a new topic has the name", v, &next(3, vec![]))?;
+        client.fetch("the topic is recreated", v, &next(3, vec![]))?;
         client.fetch(
-            "another partition of the new topic",
+            "partition 0 after the topic is recreated",
             v,
             &next(4, versioned(v, gone, "f-gone", vec![part(0, 1)]).topics),
         )?;

@@ -18,7 +18,7 @@ pub const APIS: &[i16] = &[
 ];
 
 /// Not sent: ApiVersions, because another check compares the list of APIs; and Metadata and DescribeLogDirs for all
-/// topics, because other parts of the script cover them.
+/// topics, because other differential checks cover them.
 const COVERED_ELSEWHERE: &[(i16, &str)] = &[(18, ""), (3, "Topics null"), (35, "Topics null")];
 
 /// The resource names to put in generated requests.
@@ -44,7 +44,7 @@ struct Fill<'a> {
 pub fn run(client: &mut Client) -> Result<()> {
     for key in APIS.iter().filter(|key| !COVERED_ELSEWHERE.contains(&(**key, ""))) {
         let schema = Schemas::kafka()?.of(*key, "request")?;
-        // The newest version of InitProducerId is still in development and not served.
+        // Stop at InitProducerId v5: the newest version is still unstable, and brokers do not serve it.
         let newest = if *key == 22 { 5 } else { schema.versions.max };
         for version in schema.versions.min..=newest {
             let id = ensure_topic(client)?;
@@ -58,13 +58,13 @@ pub fn run(client: &mut Client) -> Result<()> {
             ];
             let mut paths = Vec::new();
             nulls(&schema.fields, version, "", &mut paths);
-            // Apache Kafka's handler fails on null records and never responds.
+            // Skip null records: Apache Kafka's handler fails on them and never responds.
             paths.retain(|path| {
                 !path.ends_with("Records") && !COVERED_ELSEWHERE.contains(&(*key, &format!("{path} null")))
             });
             fills.extend(paths.iter().map(|path| (format!("{path} null"), Fill { elements: 1, null: path, ..known })));
             for (label, fill) in fills {
-                // Apache Kafka never responds to AlterConfigs with a duplicate resource.
+                // Skip AlterConfigs with a duplicate resource: Apache Kafka never responds to it.
                 if *key == 33 && fill.elements == 2 {
                     continue;
                 }
@@ -75,7 +75,7 @@ pub fn run(client: &mut Client) -> Result<()> {
                     lines.retain(|line| !line.contains("usablebytes: "));
                     lines
                 })?;
-                // DeleteTopics has deleted the topic.
+                // Recreate the topic if DeleteTopics has deleted it.
                 if *key == 20 {
                     ensure_topic(client)?;
                 }
@@ -136,7 +136,7 @@ fn value(field: &Field, fill: Fill<'_>, path: &str) -> Value {
         return Value::Null;
     }
     match (&field.kind, field.name.as_str()) {
-        // The default of 0 would mean no response (acks), a follower (replica id) or an immediate timeout.
+        // Avoid the default 0, which means no response (acks), a follower (replica id) or an immediate timeout.
         (_, "Acks" | "ReplicaId") => Value::Int(-1),
         (_, "TimeoutMs") => Value::Int(10_000),
         (FieldType::Text, _) if fill.names.of(field).is_some() => text(field, fill),

@@ -100,12 +100,12 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
         ("as a member", member, 1),
         ("stale", member, 0),
         ("as an unknown member", "stranger", 1),
-        ("from outside", "", -1),
+        ("as a non-member", "", -1),
         ("a member id without an epoch", member, -1),
     ] {
         client.send(label, v, &commit(group, id, generation, &partitions))?;
     }
-    client.send("to nobody", v, &commit("nobody-at-all", member, 1, &partitions))?;
+    client.send("to an unknown group", v, &commit("nobody-at-all", member, 1, &partitions))?;
     for partitions in [Some(&[0, 1, 2, 99][..]), Some(&[]), None] {
         let label = format!("of {partitions:?}");
         client.send_sorted(&label, 8, &fetch(group, partitions), |response| {
@@ -125,17 +125,17 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
         client.send("leaves", v, &request.clone().with_member_id(s(member)))?;
         client.send("leaves again", v, &request.with_member_id(s(member)))?;
     } else {
-        client.send("nobody", v, &leave(group, &[]))?;
+        client.send("an empty member list", v, &leave(group, &[]))?;
         client.send("leaves", v, &leave(group, &[("stranger", None), (member, None), ("", Some("no instance"))]))?;
         client.send("leaves again", v, &leave(group, &[(member, None)]))?;
-        client.send("of no group", v, &leave("nobody", &[(member, None)]))?;
+        client.send("leaves an unknown group", v, &leave("nobody", &[(member, None)]))?;
     }
     describe(client, "empty", group)?;
     client.send("without members", 0, &forget)?;
     client.send("another protocol type joins", version, &plain.with_protocol_type(s("connect")))?;
     let v = version.min(2);
-    client.send("leaves", v, &delete)?;
-    client.send("is deleted", v, &delete)?;
+    client.send("after the member has left", v, &delete)?;
+    client.send("deletes the group again", v, &delete)?;
     describe(client, "gone", group)
 }
 
@@ -145,12 +145,12 @@ fn two_members(client: &mut Client) -> Result<()> {
     let first = client.call(9, &join(group, "", &["range"]))?.member_id;
     let first = first.as_str();
     client.call(9, &join(group, first, &["range"]))?;
-    client.send("the first alone", 5, &with_protocol(sync(group, first, 1, &[first]), "consumer", "range"))?;
+    client.send("the first syncs alone", 5, &with_protocol(sync(group, first, 1, &[first]), "consumer", "range"))?;
     client.send("no common protocol", 9, &join(group, "", &["roundrobin"]))?;
     let second = client.call(9, &join(group, "", &["range"]))?.member_id;
     let second = second.as_str();
     let waiting = client.begin(9, &join(group, second, &["range"]))?;
-    // The rebalance starts when the second member has joined.
+    // Wait until the second member's JoinGroup has started a rebalance: the first member's heartbeat then fails.
     loop {
         if client.call(4, &heartbeat(group, first, 1))?.error_code != 0 {
             break;
@@ -161,7 +161,7 @@ fn two_members(client: &mut Client) -> Result<()> {
     client.send("during the rebalance", 9, &commit(group, first, 1, &[(0, 5, "late")]))?;
     client.send("during the rebalance", 5, &with_protocol(sync(group, first, 1, &[]), "consumer", "range"))?;
     describe(client, "rebalancing", group)?;
-    client.send_sorted("the first again", 9, &join(group, first, &["range"]), |response| response.members.clear())?;
+    client.send_sorted("the first rejoins", 9, &join(group, first, &["range"]), |response| response.members.clear())?;
     client.finish::<JoinGroupRequest>("the second", 9, waiting)?;
     let waiting = client.begin(5, &with_protocol(sync(group, second, 2, &[]), "consumer", "range"))?;
     client.send(
@@ -174,7 +174,7 @@ fn two_members(client: &mut Client) -> Result<()> {
     client.send("the current generation", 9, &commit(group, second, 2, &[(0, 6, "in time")]))?;
     client.send("the follower leaves", 5, &leave(group, &[(second, None)]))?;
     client.send("after one has left", 4, &heartbeat(group, first, 2))?;
-    client.send("again", 9, &join(group, first, &["range"]))?;
+    client.send("the remaining member rejoins", 9, &join(group, first, &["range"]))?;
     client.send("the last leaves", 5, &leave(group, &[(first, None)]))?;
     Ok(())
 }
@@ -199,7 +199,7 @@ fn static_member(client: &mut Client) -> Result<()> {
     let late = commit(group, first, 1, &[(0, 1, "")]).with_group_instance_id(Some(s("one")));
     client.send("the old one is fenced", 9, &late)?;
     describe(client, "a static member", group)?;
-    client.send("as another", 5, &leave(group, &[(first, Some("one"))]))?;
+    client.send("leaves with the replaced member id", 5, &leave(group, &[(first, Some("one"))]))?;
     client.send("by the instance id alone", 5, &leave(group, &[("", Some("one"))]))?;
     Ok(())
 }
@@ -209,7 +209,7 @@ fn without_members(client: &mut Client) -> Result<()> {
     let group = "simple";
     let mine = [(0, 1, "a"), (2, 3, "c")];
     for version in 2..=9 {
-        client.send("from outside", version, &commit(group, "", -1, &mine))?;
+        client.send("as a non-member", version, &commit(group, "", -1, &mine))?;
     }
     let unknown = OffsetCommitRequestTopic::default().with_name(name("no-such-topic"));
     let unknown = unknown.with_partitions(vec![OffsetCommitRequestPartition::default().with_committed_metadata(None)]);
@@ -249,7 +249,7 @@ fn list_groups(client: &mut Client) -> Result<()> {
     let filters: [(&str, &[&str], &[&str]); 5] = [
         ("all", &[], &[]),
         ("empty ones", &["Empty"], &[]),
-        ("in any case", &["eMPTY", "stable"], &["CLASSIC"]),
+        ("filters in mixed case", &["eMPTY", "stable"], &["CLASSIC"]),
         ("of an unknown state", &["odd"], &[]),
         ("of an unknown type", &[], &["odd"]),
     ];

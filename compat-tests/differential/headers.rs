@@ -11,8 +11,8 @@ pub fn run(client: &mut Client) -> Result<()> {
     for (name, version) in
         [("judge", "1.0"), ("", ""), ("bad name!", "1.0"), ("judge", "-1"), ("-judge", "1"), ("a.b-c", "v1.0-x")]
     {
-        // Another check compares the list of APIs. This one tests which client software names and versions are
-        // rejected.
+        // Test which client software names and versions are rejected. Another check compares the list of APIs, so keep
+        // only ApiVersions in that list.
         for v in 3..=4 {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(s(name))
@@ -32,10 +32,10 @@ pub fn run(client: &mut Client) -> Result<()> {
     let header =
         |key: i16, version: i16| [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7, 0xff, 0xff]].concat();
     for version in [5, 99, i16::MAX, -1, i16::MIN] {
-        client.send_bytes(&format!("ApiVersions {version}"), &[header(18, version), vec![0]].concat())?;
+        client.send_bytes(&format!("ApiVersions v{version}"), &[header(18, version), vec![0]].concat())?;
     }
-    // One version below and one above the supported range of each API. Brokers do not serve the APIs of controllers,
-    // and no broker serves a version that is still in development.
+    // Send requests that a broker does not serve: one version below and one above the range of each API, then a version
+    // that is still in development, then API keys that are removed, controller-only or unknown.
     for request in Schemas::kafka()?.all().filter(|schema| schema.role == "request") {
         let (Some(key), versions) = (request.key, request.versions) else { continue };
         // ApiVersions has its own cases above.
@@ -53,22 +53,22 @@ pub fn run(client: &mut Client) -> Result<()> {
     for (label, body) in [
         ("an empty frame", vec![]),
         ("a header that ends early", vec![0, 18, 0]),
-        ("no client id's length", vec![0, 18, 0, 0, 0, 0, 0, 7]),
+        ("a header that ends before the client id", vec![0, 18, 0, 0, 0, 0, 0, 7]),
         ("an empty client id", vec![0, 3, 0, 1, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0]),
         ("a client id longer than the frame", vec![0, 18, 0, 0, 0, 0, 0, 7, 0, 9, b'x']),
         ("a client id of length -2", vec![0, 3, 0, 1, 0, 0, 0, 7, 0xff, 0xfe, 0, 0, 0, 0]),
-        ("a client id that is no UTF-8", vec![0, 3, 0, 1, 0, 0, 0, 7, 0, 1, 0xff, 0, 0, 0, 0]),
+        ("a client id that is not UTF-8", vec![0, 3, 0, 1, 0, 0, 0, 7, 0, 1, 0xff, 0, 0, 0, 0]),
         ("a negative correlation id", vec![0, 3, 0, 1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0]),
-        ("bytes after Metadata 1", [header(3, 1), vec![0, 0, 0, 0, 1, 2, 3]].concat()),
-        ("Metadata 1 cut short", [header(3, 1), vec![0, 0]].concat()),
+        ("bytes after Metadata v1", [header(3, 1), vec![0, 0, 0, 0, 1, 2, 3]].concat()),
+        ("Metadata v1 cut short", [header(3, 1), vec![0, 0]].concat()),
         ("Metadata 1 with a list of length -2", [header(3, 1), vec![0xff, 0xff, 0xff, 0xfe]].concat()),
-        ("Metadata 1 with a huge list", [header(3, 1), vec![0x7f, 0xff, 0xff, 0xff]].concat()),
-        ("Metadata 12 without the header's tags", header(3, 12)),
-        ("Metadata 12 with an unknown tag in the header", [header(3, 12), vec![1, 9, 2, 1, 2, 1, 1, 0, 0, 0]].concat()),
-        ("Metadata 12 with an unknown tag in the body", [header(3, 12), vec![0, 1, 1, 0, 1, 9, 1, 7]].concat()),
-        ("Metadata 12 with a tag twice", [header(3, 12), vec![0, 1, 1, 0, 2, 9, 1, 7, 9, 1, 7]].concat()),
-        ("Metadata 12 with tags out of order", [header(3, 12), vec![0, 1, 1, 0, 2, 9, 1, 7, 8, 1, 7]].concat()),
-        ("Metadata 12 with a flag that is 2", [header(3, 12), vec![0, 1, 2, 0, 0]].concat()),
+        ("Metadata v1 with a huge list", [header(3, 1), vec![0x7f, 0xff, 0xff, 0xff]].concat()),
+        ("Metadata v12 without the header's tags", header(3, 12)),
+        ("Metadata v12 with an unknown header tag", [header(3, 12), vec![1, 9, 2, 1, 2, 1, 1, 0, 0, 0]].concat()),
+        ("Metadata v12 with an unknown tag in the body", [header(3, 12), vec![0, 1, 1, 0, 1, 9, 1, 7]].concat()),
+        ("Metadata v12 with a tag twice", [header(3, 12), vec![0, 1, 1, 0, 2, 9, 1, 7, 9, 1, 7]].concat()),
+        ("Metadata v12 with tags out of order", [header(3, 12), vec![0, 1, 1, 0, 2, 9, 1, 7, 8, 1, 7]].concat()),
+        ("Metadata v12 with a boolean of value 2", [header(3, 12), vec![0, 1, 2, 0, 0]].concat()),
     ] {
         client.send_bytes(label, &body)?;
     }

@@ -37,13 +37,13 @@ fn elections(client: &mut Client) -> Result<()> {
     for v in 0..=2 {
         for kind in if v == 0 { &[0][..] } else { &[0, 1, 2, -1] } {
             for (label, requested) in [
-                ("all", None),
-                ("none", Some(vec![])),
-                ("one", Some(vec![of("el-a", &[0])])),
-                ("several", Some(vec![of("el-a", &[1, 0]), of("el-b", &[0])])),
+                ("all partitions", None),
+                ("no topics", Some(vec![])),
+                ("one partition", Some(vec![of("el-a", &[0])])),
+                ("several partitions", Some(vec![of("el-a", &[1, 0]), of("el-b", &[0])])),
                 ("no partitions", Some(vec![of("el-a", &[])])),
-                ("wrong partitions", Some(vec![of("el-a", &[2, -1, 0])])),
-                ("unknown", Some(vec![of("nobody", &[0])])),
+                ("unknown partitions", Some(vec![of("el-a", &[2, -1, 0])])),
+                ("unknown topic", Some(vec![of("nobody", &[0])])),
                 ("bad name", Some(vec![of("bad name", &[0])])),
                 ("empty name", Some(vec![of("", &[0])])),
             ] {
@@ -51,7 +51,7 @@ fn elections(client: &mut Client) -> Result<()> {
                     .with_election_type(*kind)
                     .with_topic_partitions(requested)
                     .with_timeout_ms(5_000);
-                client.send_sorted(&format!("kind {kind} {label}"), v, &request, |response| {
+                client.send_sorted(&format!("election type {kind}, {label}"), v, &request, |response| {
                     response.replica_election_results.sort_by(|a, b| a.topic.cmp(&b.topic));
                     for topic in &mut response.replica_election_results {
                         topic.partition_result.sort_by_key(|it| it.partition_id);
@@ -75,7 +75,7 @@ fn reassignments(client: &mut Client) -> Result<()> {
     for v in 0..=1 {
         for factor in if v == 0 { &[true][..] } else { &[true, false] } {
             for (label, topics) in [
-                ("nothing", vec![]),
+                ("no topics", vec![]),
                 ("no partitions", vec![of("el-a", vec![])]),
                 ("cancelled without a reassignment", vec![of("el-a", vec![to(0, None)])]),
                 ("to its present replicas", vec![of("el-a", vec![to(0, Some(&[me]))])]),
@@ -94,7 +94,7 @@ fn reassignments(client: &mut Client) -> Result<()> {
                     .with_topics(topics)
                     .with_timeout_ms(5_000)
                     .with_allow_replication_factor_change(*factor);
-                client.send(&format!("{label}, any factor {factor}"), v, &request)?;
+                client.send(&format!("{label}, allow replication factor change {factor}"), v, &request)?;
             }
         }
         client.send("ongoing reassignments", 0, &ListPartitionReassignmentsRequest::default().with_topics(None))?;

@@ -113,7 +113,7 @@ fn patterns() -> &'static [Regex; 5] {
             // Present-day timestamps, and timestamps close to `i64::MIN`.
             r"\b1[78][0-9]{11}\b|-92233702[0-9]{11}\b",
             r"\bsession_?id: [1-9][0-9]*",
-            // Apache Kafka's error message contains a dump of the request and its buffers.
+            // The dump of a request and its buffers in Apache Kafka's authorization error messages.
             r"Request Request\(.*\) needs",
         ]
         .map(|pattern| Regex::new(pattern).unwrap())

@@ -71,7 +71,7 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
                 continue;
             }
             client.send_sorted(
-                &format!("{when} stamped, time {time}"),
+                &format!("{when} LogAppendTime, time {time}"),
                 v,
                 &list_offsets("o-stamped", &[(0, *time)]),
                 by_index,
@@ -90,7 +90,7 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
         let mut topics = list_offsets("o", &[(0, -1)]);
         topics.topics.extend(list_offsets("o", &[(0, -1)]).topics);
         client.send_sorted(&format!("{when} topic twice"), v, &topics, by_index)?;
-        client.send_sorted(&format!("{when} nobody"), v, &list_offsets("nobody", &[(0, -1)]), by_index)?;
+        client.send_sorted(&format!("{when} unknown topic"), v, &list_offsets("nobody", &[(0, -1)]), by_index)?;
         client.send_sorted(&format!("{when} empty name"), v, &list_offsets("", &[(0, -1)]), by_index)?;
         client.send_sorted(&format!("{when} no partitions"), v, &list_offsets("o", &[]), by_index)?;
         client.send_sorted(&format!("{when} no topics"), v, &list_offsets("o", &[]).with_topics(vec![]), by_index)?;
@@ -107,14 +107,14 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
             client.send_sorted(&format!("{when} epoch {epoch}"), v, &request, by_index)?;
         }
     }
-    // ListOffsets v11 has the layout of v10 and one more special timestamp (KIP-1023).
+    // ListOffsets v11 only adds a special timestamp (KIP-1023), so encode it like v10.
     for time in [-1, -2, -6, -7, 150] {
         client.send_newer(&format!("{when} time {time}"), 11, 10, &list_offsets("o", &[(0, time)]), |_| true)?;
     }
     for time in (-100..4000).step_by(250) {
         client.send(&format!("{when} many segments, time {time}"), 7, &list_offsets("o-rolls", &[(0, time)]))?;
     }
-    client.send(&format!("{when} many segments, latest time"), 7, &list_offsets("o-rolls", &[(0, -3)]))?;
+    client.send(&format!("{when} many segments, max timestamp"), 7, &list_offsets("o-rolls", &[(0, -3)]))?;
     Ok(())
 }
 
@@ -134,21 +134,21 @@ fn delete_records(client: &mut Client) -> Result<()> {
         };
         let n = i64::from(v);
         for (label, request) in [
-            ("nothing", request("o", &[]).with_topics(vec![])),
+            ("no topics", request("o", &[]).with_topics(vec![])),
             ("no partitions", request("o", &[])),
             ("unknown topic", request("nobody", &[(0, 1)])),
             ("empty name", request("", &[(0, 1)])),
             ("unknown partition", request("o", &[(9, 1)])),
             ("negative partition", request("o", &[(-1, 1)])),
             ("to 0", request("o", &[(0, 0)])),
-            ("negative", request("o", &[(0, -2)])),
+            ("negative offset", request("o", &[(0, -2)])),
             ("above the end", request("o", &[(0, 10_000)])),
             ("into a batch", request("o", &[(0, 1 + n)])),
-            ("back", request("o", &[(0, 0)])),
+            ("below the log start offset", request("o", &[(0, 0)])),
             ("to the log start offset", request("o", &[(0, 1 + n)])),
-            ("twice", request("o", &[(1, 1 + n), (1, 2 + n)])),
-            ("all of an empty one", request("o", &[(3, -1)])),
-            ("segments", request("o-rolls", &[(0, 30 + n)])),
+            ("partition twice", request("o", &[(1, 1 + n), (1, 2 + n)])),
+            ("all of an empty partition", request("o", &[(3, -1)])),
+            ("several segments", request("o-rolls", &[(0, 30 + n)])),
             ("the metadata log", request("__cluster_metadata", &[(0, 1)])),
             ("timeout 0", request("o", &[(0, 2 + n)]).with_timeout_ms(0)),
         ] {
@@ -157,10 +157,14 @@ fn delete_records(client: &mut Client) -> Result<()> {
             })?;
         }
         for offset in 0..4 {
-            client.fetch(&format!("after it, from {offset}"), 11, &fetch("o", vec![fetch_partition(0, offset)]))?;
+            client.fetch(
+                &format!("after deletion, from {offset}"),
+                11,
+                &fetch("o", vec![fetch_partition(0, offset)]),
+            )?;
         }
         if v == 2 {
-            client.send("all", v, &request("o", &[(2, -1)]))?;
+            client.send("all records", v, &request("o", &[(2, -1)]))?;
             client.fetch("all records are deleted", 11, &fetch("o", vec![fetch_partition(2, 0)]))?;
         }
     }
@@ -189,11 +193,11 @@ pub fn epochs(client: &mut Client) -> Result<()> {
             let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
             if v >= 3 { request.with_replica_id(BrokerId(-1)) } else { request }
         };
-        client.send("nothing", v, &request("o", vec![]).with_topics(vec![]))?;
+        client.send("no topics", v, &request("o", vec![]).with_topics(vec![]))?;
         client.send("no partitions", v, &request("o", vec![]))?;
-        client.send("nobody", v, &request("nobody", vec![part.clone()]))?;
-        client.send("wrong partition", v, &request("o", vec![part.clone().with_partition(9)]))?;
-        client.send("twice", v, &request("o", vec![part.clone(), part.clone()]))?;
+        client.send("unknown topic", v, &request("nobody", vec![part.clone()]))?;
+        client.send("unknown partition", v, &request("o", vec![part.clone().with_partition(9)]))?;
+        client.send("partition twice", v, &request("o", vec![part.clone(), part.clone()]))?;
         let request = request("o", vec![part.clone()]);
         client.send("replica 7", v, &if v >= 3 { request.with_replica_id(BrokerId(7)) } else { request })?;
     }

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{InitProducerIdRequest, ProducerId};
 use super::client::Client;
 
 pub fn run(client: &mut Client) -> Result<()> {
-    // A broker may not have its first block of producer ids yet.
+    // Retry until the broker has received its first block of producer ids.
     let request = || InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
     while client.call(4, &request())?.error_code != 0 {
         crate::pause::short();

@@ -1,4 +1,4 @@
-//! Produce: malformed batches of every kind, all versions, recompression, and sequences of idempotent producers.
+//! Produce: malformed batches of every kind, all versions, recompression, and idempotent producers' sequence numbers.
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -58,11 +58,11 @@ fn faults(client: &mut Client) -> Result<()> {
         ("good", whole.clone()),
         ("empty", vec![]),
         ("few bytes", vec![0; 5]),
-        ("only a header's length", vec![0; 17]),
+        ("17 zero bytes", vec![0; 17]),
         ("60 bytes", whole[..60].to_vec()),
         ("cut short", whole[..whole.len() - 1].to_vec()),
-        ("bytes after it", [whole.clone(), vec![0; 5]].concat()),
-        ("half a batch after it", [whole.clone(), whole[..30].to_vec()].concat()),
+        ("bytes after the batch", [whole.clone(), vec![0; 5]].concat()),
+        ("truncated second batch", [whole.clone(), whole[..30].to_vec()].concat()),
         ("two batches", two),
         ("wrong crc", flip(whole.clone(), 17)),
         ("flipped payload", flip(whole.clone(), 65)),
@@ -89,7 +89,7 @@ fn faults(client: &mut Client) -> Result<()> {
         ("no records", changed(|it| it.records.clear())?),
         ("no records, count 1", changed(|it| (it.records, it.count, it.last_delta) = (vec![], Some(1), Some(0)))?),
         ("offsets with a gap", changed(|it| it.records[1].offset = 7)?),
-        ("offsets twice", changed(|it| it.records[1].offset = 0)?),
+        ("duplicate offsets", changed(|it| it.records[1].offset = 0)?),
         ("first offset not 0", changed(|it| it.records[0].offset = 1)?),
         ("offsets negative", changed(|it| it.records[0].offset = -1)?),
         ("bytes after the records", changed(|it| it.tail = vec![0; 3])?),
@@ -141,18 +141,18 @@ fn faults(client: &mut Client) -> Result<()> {
         ("lz4, max time too high", changed(|it| (it.attributes, it.max_time) = (3, Some(999)))?),
         ("large", draft(&[1; 40]).bytes()?),
         ("large, zstd", draft(&[1; 40]).compressed(4).bytes()?),
-        ("of now", draft(&[now]).bytes()?),
-        ("of yesterday", draft(&[now - 86_400_000]).bytes()?),
-        ("of tomorrow", draft(&[now + 86_400_000]).bytes()?),
-        ("of the day after, one of two", draft(&[now, now + 2 * 86_400_000]).bytes()?),
-        ("of the largest timestamp", draft(&[i64::MAX]).bytes()?),
-        ("of timestamp -1", draft(&[-1]).bytes()?),
+        ("timestamp now", draft(&[now]).bytes()?),
+        ("timestamp a day ago", draft(&[now - 86_400_000]).bytes()?),
+        ("timestamp a day ahead", draft(&[now + 86_400_000]).bytes()?),
+        ("second timestamp two days ahead", draft(&[now, now + 2 * 86_400_000]).bytes()?),
+        ("largest timestamp", draft(&[i64::MAX]).bytes()?),
+        ("timestamp -1", draft(&[-1]).bytes()?),
     ];
     for topic in ["p-plain", "p-compact", "p-small", "p-strict", "p-stamped-strict", "p-zstd", "p-none", "p-isr"] {
         for (label, records) in &cases {
             client.send(&format!("{topic} {label}"), 9, &produce(topic, 0, records.clone()))?;
         }
-        client.send(&format!("ends of {topic}"), 9, &list_offsets(topic, &[(0, -1)]))?;
+        client.send(&format!("end offset of {topic}"), 9, &list_offsets(topic, &[(0, -1)]))?;
         client.send(&format!("start of {topic}"), 9, &list_offsets(topic, &[(0, -2)]))?;
         client.fetch(&format!("all of {topic}"), 11, &fetch(topic, vec![fetch_partition(0, 0)]))?;
     }
@@ -164,7 +164,7 @@ fn resealed(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// The same requests in every version: partitions, acks, topics, producers.
+/// Sends the same requests in Produce v3 to v13, with valid and invalid partitions, acks, topics and producers.
 fn versions(client: &mut Client) -> Result<()> {
     client.create(&[topic("pv", 2), topic("pv-other", 1)])?;
     let id = client.id("pv")?;
@@ -192,7 +192,7 @@ fn versions(client: &mut Client) -> Result<()> {
         for acks in [2, -2, i16::MAX] {
             client.send_sorted(&format!("acks {acks}"), v, &request(vec![one()]).with_acks(acks), by_index)?;
         }
-        client.send_sorted("nothing", v, &request(vec![]), by_index)?;
+        client.send_sorted("no topics", v, &request(vec![]), by_index)?;
         client.send_sorted("no partitions", v, &request(vec![of(vec![])]), by_index)?;
         // Not sent: null records. Apache Kafka's handler fails on them and never responds.
         client.send_sorted("empty records", v, &request(vec![of(vec![to(0, Some(vec![]))])]), by_index)?;
@@ -205,17 +205,17 @@ fn versions(client: &mut Client) -> Result<()> {
             by_index,
         )?;
         client.send_sorted(
-            "the same twice",
+            "duplicate partition",
             v,
             &request(vec![of(vec![to(9, Some(good.clone())), to(9, Some(good.clone()))])]),
             by_index,
         )?;
         let nowhere = || of(vec![to(9, Some(good.clone()))]);
-        client.send_sorted("the topic twice", v, &request(vec![nowhere(), nowhere()]), by_index)?;
+        client.send_sorted("duplicate topic", v, &request(vec![nowhere(), nowhere()]), by_index)?;
         let wrong = if v < 13 { one().with_name(name("nobody")) } else { one().with_topic_id(UNKNOWN_ID) };
         client.send_sorted("unknown topic", v, &request(vec![wrong]), by_index)?;
         let none = if v < 13 { one().with_name(name("")) } else { one().with_topic_id(uuid::Uuid::nil()) };
-        client.send_sorted("no topic", v, &request(vec![none]), by_index)?;
+        client.send_sorted("empty topic name or id", v, &request(vec![none]), by_index)?;
         let bad = if v < 13 { one().with_name(name("bad name")) } else { one().with_name(name("pv")) };
         client.send_sorted("bad name", v, &request(vec![bad]), by_index)?;
         client.send_sorted("timeout -1", v, &request(vec![one()]).with_timeout_ms(-1), by_index)?;
@@ -233,13 +233,13 @@ fn versions(client: &mut Client) -> Result<()> {
             by_index,
         )?;
         let many = draft(&[1, 2]).producer(5000, 0, 7).bytes()?;
-        client.send_sorted("fresh producer in the middle", v, &request(vec![of(vec![to(1, Some(many))])]), by_index)?;
+        client.send_sorted("new producer at sequence 7", v, &request(vec![of(vec![to(1, Some(many))])]), by_index)?;
         let stale = draft(&[1, 2]).producer(6000 + i64::from(v), 3, 0).bytes()?;
-        client.send_sorted("producer", v, &request(vec![of(vec![to(1, Some(stale))])]), by_index)?;
+        client.send_sorted("new producer at epoch 3", v, &request(vec![of(vec![to(1, Some(stale))])]), by_index)?;
         let stale = draft(&[1, 2]).producer(6000 + i64::from(v), 2, 2).bytes()?;
         client.send_sorted("stale epoch", v, &request(vec![of(vec![to(1, Some(stale))])]), by_index)?;
         let gap = draft(&[1, 2]).producer(6000 + i64::from(v), 3, 9).bytes()?;
-        client.send_sorted("gap", v, &request(vec![of(vec![to(1, Some(gap))])]), by_index)?;
+        client.send_sorted("sequence gap", v, &request(vec![of(vec![to(1, Some(gap))])]), by_index)?;
         let tx = draft(&[1]).producer(7000, 0, 0).with(|it| it.attributes = 0x10).bytes()?;
         client.send_sorted("transactional, no id", v, &request(vec![of(vec![to(0, Some(tx.clone()))])]), by_index)?;
         let request = request(vec![one()]).with_transactional_id(Some(TransactionalId(s("tx"))));

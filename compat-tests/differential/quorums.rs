@@ -14,7 +14,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     features(client)
 }
 
-/// Sends DescribeQuorum.
+/// Sends valid and invalid DescribeQuorum requests. `at` is the prefix of the step labels.
 pub fn quorum(client: &mut Client, at: &str) -> Result<()> {
     let of = |topic: &str, partitions: &[i32]| {
         let partitions = partitions.iter().map(|it| PartitionData::default().with_partition_index(*it));
@@ -22,7 +22,7 @@ pub fn quorum(client: &mut Client, at: &str) -> Result<()> {
     };
     for v in 0..=2 {
         for (label, topics) in [
-            ("the log", vec![of("__cluster_metadata", &[0])]),
+            ("the metadata log", vec![of("__cluster_metadata", &[0])]),
             ("nothing", vec![]),
             ("no partition", vec![of("__cluster_metadata", &[])]),
             ("another partition", vec![of("__cluster_metadata", &[1])]),
@@ -73,21 +73,21 @@ pub fn features(client: &mut Client) -> Result<()> {
     for v in 0..=2 {
         for (label, updates) in [
             ("nothing", vec![]),
-            ("as it is", vec![("metadata.version", 30)]),
+            ("the current version", vec![("metadata.version", 30)]),
             ("a version in development", vec![("metadata.version", 31)]),
             ("an unknown version", vec![("metadata.version", 99)]),
-            ("the oldest", vec![("metadata.version", 7)]),
-            ("below the oldest", vec![("metadata.version", 6)]),
+            ("the oldest version", vec![("metadata.version", 7)]),
+            ("below the oldest version", vec![("metadata.version", 6)]),
             ("one lower", vec![("metadata.version", 29)]),
             ("transactions", vec![("transaction.version", 1)]),
             ("groups off", vec![("group.version", 0)]),
             ("shares", vec![("share.version", 1)]),
             ("the quorum", vec![("kraft.version", 1)]),
-            ("the quorum as it is", vec![("kraft.version", 0)]),
+            ("the current kraft.version", vec![("kraft.version", 0)]),
             ("eligible leaders off", vec![("eligible.leader.replicas.version", 0)]),
             ("unknown", vec![("nonsense", 1)]),
             ("without a name", vec![("", 1)]),
-            ("negative", vec![("share.version", -1)]),
+            ("a negative level", vec![("share.version", -1)]),
             ("good and bad", vec![("share.version", 1), ("nonsense", 1)]),
             ("twice", vec![("share.version", 1), ("share.version", 0)]),
         ] {

@@ -1,4 +1,4 @@
-//! Random sequences of requests from a seed. If the two brokers respond differently to a sequence, it is shrunk to a
+//! Random sequences of requests from a seed. If Ottla and Apache Kafka respond differently, the sequence is shrunk to a
 //! shorter one that still shows a difference.
 
 use anyhow::{Result, anyhow, bail};
@@ -67,7 +67,7 @@ pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
             run_both(&mut sides, &format!("r-{topics}"), compacted, actions)
         };
         let Some(mut fault) = differ(&actions)? else { continue };
-        // Removes actions while the responses still differ.
+        // Shrink the sequence for as long as the responses still differ.
         let mut tries = 0;
         while let Some((fewer, still_differs)) = shrink(&actions, &mut tries, &mut differ)? {
             (actions, fault) = (fewer, still_differs);
@@ -88,7 +88,7 @@ fn shrink(
     differ: &mut impl FnMut(&[Action]) -> Result<Option<String>>,
 ) -> Result<Option<(Vec<Action>, String)>> {
     let len = actions.len();
-    // Removes halves, then quarters, down to single actions. Starts at the end, since the actions after the first
+    // Remove halves, then quarters, down to single actions. Start at the end, since the actions after the first
     // difference are not needed.
     let cuts = std::iter::successors(Some(len / 2), |size| Some(size / 2)).take_while(|size| *size > 0);
     let cuts = cuts.flat_map(|size| (0..=len - size).rev().step_by(size).map(move |at| (at, size)));
@@ -178,7 +178,7 @@ fn run_both(sides: &mut (Client, Client), topic: &str, compacted: bool, actions:
     let (expected, actual) = (expected.map_err(|_| anyhow!("a sequence panicked"))??, actual?);
     for (expected, actual) in expected.iter().zip(&actual) {
         let mut lines = difference(&expected.lines, &actual.lines);
-        // A listed difference: Ottla's responses end with a complete batch.
+        // Ignore a known difference (see `differences.rs`): Ottla's Fetch responses never end with an incomplete batch.
         lines.retain(|line| !line.ends_with("bytes of an incomplete one"));
         if !lines.is_empty() {
             return Ok(Some(format!("`{}`\n    {}", actual.label, lines.join("\n    "))));
@@ -192,7 +192,7 @@ fn run_actions(client: &mut Client, topic: &str, compacted: bool, actions: &[Act
     client.create(&[topic_with(topic, 1, &[("cleanup.policy", policy)])])?;
     // Write one record first: on an empty partition Ottla requires a producer to start at sequence 0, whereas Apache
     // Kafka accepts any sequence (KAFKA-15591).
-    client.send("first", 9, &produce(topic, 0, draft(&[0]).bytes()?)).map(drop)?;
+    client.send("first record", 9, &produce(topic, 0, draft(&[0]).bytes()?)).map(drop)?;
     let mut session = (0, 0);
     for action in actions {
         let label = format!("{action:?}");

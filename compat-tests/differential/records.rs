@@ -38,7 +38,7 @@ pub type Partitions = BTreeMap<String, Vec<OffsetsRecord>>;
 pub fn run(broker: Broker, tools: &Tools) -> Result<Partitions> {
     let mut client = Client::new(broker)?;
     client.start_part("groups");
-    // One group id for each partition of `__consumer_offsets`.
+    // Wait until every partition of `__consumer_offsets` is loaded, using one group id per partition.
     groups::wait_for_coordinators(&mut client, &["", "a", "b", "c"])?;
     consumer_groups::run_reproducible(&mut client)?;
     let (node, mut normalizer) = client.stop()?;
@@ -76,7 +76,7 @@ fn parse_record(line: &str, normalizer: &mut Normalizer) -> Result<OffsetsRecord
         strip_volatile(&mut value);
         lines.push(format!("{name} {}", normalizer.normalize(&value.to_string().replace("\\\"", "'"))));
     }
-    // The tool prints ids in base64, which the normalizer does not replace here.
+    // `DumpLogSegments` prints ids in base64, which the normalizer leaves unchanged, so mask them separately.
     Ok(OffsetsRecord { kind, line: ids(&lines.join(", ")) })
 }
 
@@ -145,7 +145,7 @@ pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
                 |lines: &[String]| lines.iter().skip(first.saturating_sub(2)).take(6).cloned().collect::<Vec<_>>();
             let (expected, actual) = (around(&expected).join("\n    "), around(&actual).join("\n    "));
             faults.push(format!(
-                "{name}:\n  {}\n  Apache Kafka:\n    {expected}\n  judged:\n    {actual}",
+                "{name}:\n  {}\n  Apache Kafka:\n    {expected}\n  broker under test:\n    {actual}",
                 found.join("\n  ")
             ));
         }
@@ -158,8 +158,8 @@ pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
 
 fn ordered(records: &[OffsetsRecord]) -> Vec<String> {
     let mut lines = Vec::new();
-    // All tombstones count as one type: if several members leave at once, all records of one member are deleted before
-    // those of the next.
+    // Sort adjacent tombstones together, whatever their type: if several members leave at once, their tombstones are
+    // written member by member, and the order of the members varies.
     let kind =
         |it: &OffsetsRecord| if it.line.ends_with("value null") { "deleted".to_owned() } else { it.kind.clone() };
     for run in records.chunk_by(|one, next| kind(one) == kind(next)) {

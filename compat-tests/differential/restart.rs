@@ -41,7 +41,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
         offsets::epochs(client)?;
         cluster::producers(client, "o", &[0, 1])?;
         let last = draft(&[1, 2]).producer(3, 0, 4 + round * 6).bytes()?;
-        client.send(&format!("{round} a duplicate from before"), 9, &produce("o", 1, last))?;
+        client.send(&format!("{round} a duplicate from before the restart"), 9, &produce("o", 1, last))?;
         client.send(&format!("{round} a stale epoch"), 9, &produce("o", 1, draft(&[1]).producer(3, -1, 0).bytes()?))?;
         client.send(&format!("{round} a gap"), 9, &produce("o", 1, draft(&[1]).producer(3, 0, 90).bytes()?))?;
         for epoch in 0..4 {
@@ -50,11 +50,11 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
                 client.fetch(&format!("{round} epoch {epoch}"), v, &fetch("o", vec![part]))?;
             }
             let part = fetch_partition(0, 6).with_last_fetched_epoch(epoch);
-            client.fetch(&format!("{round} last fetched {epoch}"), 12, &fetch("o", vec![part]))?;
+            client.fetch(&format!("{round} last fetched epoch {epoch}"), 12, &fetch("o", vec![part]))?;
         }
         client.fetch(&format!("{round} all"), 11, &fetch("o", vec![fetch_partition(0, 0), fetch_partition(1, 0)]))?;
         client.fetch(
-            &format!("{round} session from before"),
+            &format!("{round} session from before the restart"),
             11,
             &fetch("o", vec![]).with_session_id(1).with_session_epoch(1),
         )?;

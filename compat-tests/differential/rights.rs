@@ -32,7 +32,7 @@ const GROUP: &str = "readers";
 const TRANSACTIONAL_ID: &str = "copier";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// APIs of the broker that are not among the generated requests of the main script.
+/// APIs of the broker to test in addition to those in `generated::APIS`.
 const MORE_APIS: &[i16] = &[24, 25, 26, 27, 28, 30, 31, 34, 38, 39, 40, 41, 48, 49, 50, 51, 65, 66];
 /// ApiVersions and the two SASL APIs, which need no authorization.
 const FREE_APIS: &[i16] = &[17, 18, 36];
@@ -65,7 +65,7 @@ const fn allow(resource: i8, name: &'static str, operation: i8) -> Row {
     (resource, name, LITERAL, PRINCIPAL, "*", operation, ALLOW)
 }
 
-/// Sets of ACLs. Each is created, tried and deleted again.
+/// Sets of ACLs. Each set is created, tested with requests from `USER`, and deleted again.
 const SETS: &[(&str, &[Row])] = &[
     ("no rights", &[]),
     ("describe the topic", &[allow(TOPICS, TOPIC, DESCRIBE)]),
@@ -84,9 +84,9 @@ const SETS: &[(&str, &[Row])] = &[
         "all but read, for all users",
         &[(TOPICS, "*", LITERAL, "User:*", "*", ALL, ALLOW), (TOPICS, "sh", PREFIXED, "User:*", "*", READ, DENY)],
     ),
-    ("another user's", &[(TOPICS, TOPIC, LITERAL, "User:bob", "*", ALL, ALLOW)]),
-    ("another host's", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "10.0.0.1", ALL, ALLOW)]),
-    ("this host's", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "127.0.0.1", ALL, ALLOW)]),
+    ("allowed for another user", &[(TOPICS, TOPIC, LITERAL, "User:bob", "*", ALL, ALLOW)]),
+    ("allowed from another host", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "10.0.0.1", ALL, ALLOW)]),
+    ("allowed from this host", &[(TOPICS, TOPIC, LITERAL, PRINCIPAL, "127.0.0.1", ALL, ALLOW)]),
     ("describe the group", &[allow(GROUPS, GROUP, DESCRIBE)]),
     ("read the group", &[allow(GROUPS, GROUP, READ)]),
     ("read the group and the topic", &[allow(GROUPS, GROUP, READ), allow(TOPICS, TOPIC, READ)]),
@@ -107,7 +107,7 @@ const SETS: &[(&str, &[Row])] = &[
     ("alter configs of the cluster", &[allow(CLUSTER, "kafka-cluster", ALTER_CONFIGS)]),
     ("idempotent writes", &[allow(CLUSTER, "kafka-cluster", IDEMPOTENT_WRITE)]),
     (
-        "write to a topic, but not to its prefix",
+        "write allowed on a topic, but denied by prefix",
         &[allow(TOPICS, "shop", WRITE), (TOPICS, "sh", PREFIXED, PRINCIPAL, "*", WRITE, DENY)],
     ),
 ];
@@ -164,7 +164,7 @@ fn tokens(client: &mut Client, users: u16) -> Result<()> {
     for v in 1..=3 {
         let requests = [
             ("own", plain.clone()),
-            ("short", plain.clone().with_max_lifetime_ms(60_000)),
+            ("with a short lifetime", plain.clone().with_max_lifetime_ms(60_000)),
             ("with renewers", plain.clone().with_renewers(vec![renewer("User", "bob")])),
             ("with a group as renewer", plain.clone().with_renewers(vec![renewer("Group", "bob")])),
             ("of another user", if v == 3 { for_bob(plain.clone()) } else { plain.clone() }),
@@ -185,7 +185,7 @@ fn tokens(client: &mut Client, users: u16) -> Result<()> {
         for (label, owners) in [
             ("all", None),
             ("no owner", Some(vec![])),
-            ("bob's", Some(vec![owner("bob")])),
+            ("bob's tokens", Some(vec![owner("bob")])),
             ("own", Some(vec![owner(USER)])),
         ] {
             let request = DescribeDelegationTokenRequest::default().with_owners(owners);
@@ -194,7 +194,7 @@ fn tokens(client: &mut Client, users: u16) -> Result<()> {
                 it.tokens.sort_by_key(|it| (it.renewers.len(), it.max_timestamp - it.issue_timestamp));
             })?;
         }
-        for (label, hmac) in [("the last", hmac.clone()), ("unknown", Bytes::from_static(b"unknown"))] {
+        for (label, hmac) in [("the last token", hmac.clone()), ("an unknown token", Bytes::from_static(b"unknown"))] {
             let v = v.min(2);
             for period in [1_000, -1, i64::MAX] {
                 let renew = RenewDelegationTokenRequest::default().with_hmac(hmac.clone()).with_renew_period_ms(period);
@@ -231,8 +231,8 @@ fn create_coordinators(client: &mut Client) -> Result<()> {
         let group = client.call(5, &group)?.groups.first().map(|it| it.error_code);
         let transaction = client.call(0, &transaction)?.transaction_states.first().map(|it| it.error_code);
         let producer = client.call(5, &idempotent_producer())?.error_code;
-        // Once the coordinators have loaded, DescribeGroups v5 returns no error for an unknown group, and
-        // DescribeTransactions returns TRANSACTIONAL_ID_NOT_FOUND.
+        // Stop once the coordinators have loaded: DescribeGroups v5 then returns no error for an unknown group, and
+        // DescribeTransactions returns TRANSACTIONAL_ID_NOT_FOUND (105).
         if (group, transaction, producer) == (Some(0), Some(105), 0) {
             return Ok(());
         }
@@ -262,7 +262,7 @@ fn attempts(client: &mut Client, names: Names<'_>) -> Result<()> {
         }
     }
     let cluster = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
-    client.send("operations", 2, &cluster.with_endpoint_type(1))?;
+    client.send("authorized operations", 2, &cluster.with_endpoint_type(1))?;
     client.send("all", 5, &ListGroupsRequest::default())?;
     client.send_sorted("idempotent", 5, &idempotent_producer(), |it| it.producer_id = 0.into())?;
     for key in generated::APIS.iter().chain(MORE_APIS).filter(|key| !FREE_APIS.contains(key)) {
@@ -302,7 +302,7 @@ fn acls(client: &mut Client) -> Result<()> {
         ("an empty host", (TOPICS, "a", LITERAL, PRINCIPAL, "", READ, ALLOW)),
     ];
     for v in 1..=3 {
-        client.send("nothing", v, &CreateAclsRequest::default())?;
+        client.send("no ACLs", v, &CreateAclsRequest::default())?;
         let all: Vec<AclCreation> = valid.iter().chain(valid.iter().take(1)).map(creation).collect();
         for again in ["new", "existing"] {
             client.send(again, v, &CreateAclsRequest::default().with_creations(all.clone()))?;
@@ -364,16 +364,16 @@ fn filters() -> Vec<(&'static str, DeleteAclsFilter)> {
     vec![
         ("all", any()),
         ("an unknown type", any().with_resource_type_filter(0)),
-        ("a type to come", any().with_resource_type_filter(99)),
+        ("resource type 99", any().with_resource_type_filter(99)),
         ("an unknown pattern", any().with_pattern_type_filter(0)),
         ("literal", named("a", LITERAL)),
         ("prefixed", named("a", PREFIXED)),
-        ("nothing", named("b", 1)),
-        ("matching", named("ab", 2)),
+        ("a name without ACLs", named("b", 1)),
+        ("by pattern type match", named("ab", 2)),
         ("of a principal", any().with_principal_filter(Some(s("User:bob")))),
         ("of a host", any().with_host_filter(Some(s("10.0.0.1")))),
         ("of an operation", any().with_operation(READ)),
-        ("that deny", any().with_permission_type(DENY)),
+        ("permission type deny", any().with_permission_type(DENY)),
         ("of the cluster", any().with_resource_type_filter(CLUSTER)),
     ]
 }

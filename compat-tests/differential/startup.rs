@@ -10,7 +10,7 @@ use crate::kit::broker::{Node, api_versions};
 use crate::kit::{Kind, Layout};
 use crate::raw::Connection;
 
-/// Hosts in `listeners`.
+/// The hosts to try in `listeners`, one per broker.
 const HOSTS: [&str; 4] = ["localhost", "", "127.0.0.1", "[::1]"];
 /// Addresses to connect to. The second one is reachable only if the listener is bound to all addresses.
 const ADDRESSES: [&str; 3] = ["127.0.0.1", "127.0.0.2", "[::1]"];
@@ -46,7 +46,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<Vec<String>> {
         }
         let mut connection = Connection::open(&format!("{address}:{}", node.port()))?;
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-        // A broker may respond before it is part of the metadata.
+        // A broker may respond before it appears in the metadata, so retry until it is listed.
         let mut brokers = connection.call(9, &request)?.brokers;
         while brokers.is_empty() && process.started().elapsed().as_secs() < 60 {
             crate::pause::short();

@@ -55,7 +55,7 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
     reassignments(client)?;
     elections(client)?;
 
-    // A node is killed.
+    // Kill the third node, and repeat the metadata, placement, reassignment and election requests without it.
     client.connect_to(cluster.broker(a)?)?;
     cluster.kill(c)?;
     cluster.wait_for_brokers()?;
@@ -81,19 +81,19 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
 fn placement(client: &mut Client) -> Result<()> {
     let [a, b, c] = IDS;
     for (label, requested) in [
-        ("all three", assigned("new", &[(0, &[a, b, c])])),
+        ("to all three brokers", assigned("new", &[(0, &[a, b, c])])),
         ("to an unknown broker", assigned("new", &[(0, &[a, UNKNOWN_BROKER])])),
         ("to a negative broker id", assigned("new", &[(0, &[-1])])),
         ("twice to one broker", assigned("new", &[(0, &[a, a])])),
         ("to no broker", assigned("new", &[(0, &[])])),
         ("without partition 0", assigned("new", &[(1, &[a])])),
         ("with two replication factors", assigned("new", &[(0, &[a, b]), (1, &[a])])),
-        ("only to the third", assigned("new", &[(0, &[c])])),
-        ("also to the third", assigned("new", &[(0, &[c, a])])),
+        ("only to the third broker", assigned("new", &[(0, &[c])])),
+        ("to the third and first brokers", assigned("new", &[(0, &[c, a])])),
         ("four replicas on three brokers", topic("new", 1).with_replication_factor(4)),
         ("three replicas on three brokers", topic("new", 2).with_replication_factor(3)),
         ("default partitions and replication factor", topic("new", -1).with_replication_factor(-1)),
-        ("none", topic("new", 1).with_replication_factor(0)),
+        ("replication factor 0", topic("new", 1).with_replication_factor(0)),
         ("min.insync.replicas above the replication factor", topic_with("new", 1, &[("min.insync.replicas", "4")])),
     ] {
         for v in [2, 5, 7] {
@@ -104,17 +104,17 @@ fn placement(client: &mut Client) -> Result<()> {
         CreatePartitionsAssignment::default().with_broker_ids(replicas.iter().copied().map(BrokerId).collect())
     };
     for (label, topic, count, assignments) in [
-        ("anywhere", "r3", 5, None),
-        ("placed", "r3", 4, Some(vec![to(&[b, a, c])])),
-        ("two placed", "r3", 5, Some(vec![to(&[b, a, c]), to(&[c, a, b])])),
-        ("one of two placed", "r3", 5, Some(vec![to(&[b, a, c])])),
-        ("too few", "r3", 4, Some(vec![to(&[b, a])])),
+        ("without assignments", "r3", 5, None),
+        ("one assigned partition", "r3", 4, Some(vec![to(&[b, a, c])])),
+        ("two assigned partitions", "r3", 5, Some(vec![to(&[b, a, c]), to(&[c, a, b])])),
+        ("one assignment for two partitions", "r3", 5, Some(vec![to(&[b, a, c])])),
+        ("too few replicas", "r3", 4, Some(vec![to(&[b, a])])),
         ("to an unknown broker", "r3", 4, Some(vec![to(&[b, a, UNKNOWN_BROKER])])),
         ("twice to one broker", "r3", 4, Some(vec![to(&[b, a, a])])),
         ("to no broker", "r3", 4, Some(vec![to(&[])])),
-        ("only to the third", "r1", 4, Some(vec![to(&[c])])),
-        ("fewer", "r3", 2, None),
-        ("as many", "r3", 3, Some(vec![])),
+        ("only to the third broker", "r1", 4, Some(vec![to(&[c])])),
+        ("a lower partition count", "r3", 2, None),
+        ("the same partition count", "r3", 3, Some(vec![])),
     ] {
         let topic = CreatePartitionsTopic::default().with_name(name(topic)).with_count(count);
         let request = CreatePartitionsRequest::default()
@@ -241,7 +241,7 @@ fn coordinator_requests(client: &mut Client, at: &str) -> Result<()> {
         client.send(at, v, &request)?;
     }
     for key in keys {
-        // A new coordinator loads its groups first.
+        // Wait until the coordinator has loaded its groups (error 14 is COORDINATOR_LOAD_IN_PROGRESS).
         let request = DescribeGroupsRequest::default().with_groups(vec![group(key)]);
         while client.call(5, &request)?.groups.first().context("no group in the response")?.error_code == 14 {
             crate::pause::short();
@@ -269,7 +269,7 @@ fn reassignments(client: &mut Client) -> Result<()> {
         for factor in if v == 0 { &[true][..] } else { &[true, false] } {
             for (label, partition) in [
                 ("in another order", to(0, Some(&[b, a, c]))),
-                ("back", to(0, Some(&[a, b, c]))),
+                ("back to the original order", to(0, Some(&[a, b, c]))),
                 ("to an unknown broker", to(1, Some(&[b, UNKNOWN_BROKER]))),
                 ("to a negative broker id", to(1, Some(&[b, -1]))),
                 ("twice to one broker", to(1, Some(&[b, c, b]))),
@@ -282,7 +282,7 @@ fn reassignments(client: &mut Client) -> Result<()> {
                     .with_topics(vec![topic])
                     .with_timeout_ms(10_000)
                     .with_allow_replication_factor_change(*factor);
-                client.send(&format!("{label}, any factor {factor}"), v, &request)?;
+                client.send(&format!("{label}, allow replication factor change {factor}"), v, &request)?;
             }
         }
     }
@@ -296,7 +296,7 @@ fn elections(client: &mut Client) -> Result<()> {
     };
     for kind in [0, 1] {
         for (label, requested) in [
-            ("one", Some(vec![of("r3", &[0])])),
+            ("one partition", Some(vec![of("r3", &[0])])),
             ("all partitions with one replica", Some(vec![of("r1", &[0, 1, 2])])),
             ("no such partition", Some(vec![of("r3", &[9])])),
         ] {
@@ -304,7 +304,7 @@ fn elections(client: &mut Client) -> Result<()> {
                 .with_election_type(kind)
                 .with_topic_partitions(requested)
                 .with_timeout_ms(5_000);
-            client.send_sorted(&format!("kind {kind} {label}"), 2, &request, |response| {
+            client.send_sorted(&format!("election type {kind} {label}"), 2, &request, |response| {
                 response.replica_election_results.sort_by(|a, b| a.topic.cmp(&b.topic));
                 for topic in &mut response.replica_election_results {
                     topic.partition_result.sort_by_key(|it| it.partition_id);

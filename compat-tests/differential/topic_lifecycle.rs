@@ -27,13 +27,13 @@ struct Sessions {
 pub fn run(client: &mut Client) -> Result<()> {
     client.create(&[topic(TOPIC, 2)])?;
     let first = client.id(TOPIC)?;
-    produce_batch(client, "first", draft(&[100, 300, 200]).producer(40, 0, 0))?;
-    produce_batch(client, "second", draft(&[150]).compressed(4).producer(40, 0, 3))?;
-    produce_batch(client, "third", draft(&[400, 50]))?;
+    produce_batch(client, "first batch", draft(&[100, 300, 200]).producer(40, 0, 0))?;
+    produce_batch(client, "second batch", draft(&[150]).compressed(4).producer(40, 0, 3))?;
+    produce_batch(client, "third batch", draft(&[400, 50]))?;
     let mut sessions = Sessions::open(client, first)?;
     read_everything(client, "written", first)?;
 
-    delete_records(client, "into a batch", 2)?;
+    delete_records(client, "up to the middle of a batch", 2)?;
     sessions.fetch(client, "records deleted")?;
     read_everything(client, "records deleted", first)?;
     produce_batch(client, "after the deletion of records", draft(&[500]).producer(40, 0, 4))?;
@@ -51,7 +51,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     for v in [9, 13] {
         client.fetch("the new partition", v.min(12), &fetch(TOPIC, vec![part(2, 0)]))?;
     }
-    delete_records(client, "all", -1)?;
+    delete_records(client, "all records", -1)?;
     read_everything(client, "all records deleted", first)?;
     produce_batch(client, "after the deletion of all records", draft(&[600]).producer(40, 0, 5))?;
     sessions.fetch(client, "all records deleted")?;
@@ -84,11 +84,11 @@ fn delete_records(client: &mut Client, label: &str, offset: i64) -> Result<()> {
 
 fn delete_topic(client: &mut Client) -> Result<()> {
     let request = DeleteTopicsRequest::default().with_topic_names(vec![name(TOPIC)]).with_timeout_ms(10_000);
-    client.send("deletes", 5, &request)?;
+    client.send("deletes the topic", 5, &request)?;
     client.settle()
 }
 
-/// Sends every request about offsets, for the topic with this name and this id.
+/// Sends every request that reports offsets. Versions that use topic ids address the topic by `id`.
 fn read_everything(client: &mut Client, when: &str, id: Uuid) -> Result<()> {
     for time in [-1, -2, -3, -4, -5, 0, 100, 150, 151, 250, 301, 401, 501, 1_000] {
         // Skip MAX_TIMESTAMP once the log has LogAppendTime batches: the result depends on the clock.
@@ -104,7 +104,7 @@ fn read_everything(client: &mut Client, when: &str, id: Uuid) -> Result<()> {
             OffsetForLeaderPartition::default().with_current_leader_epoch(current).with_leader_epoch(leader);
         let topic = OffsetForLeaderTopic::default().with_topic(name(TOPIC)).with_partitions(vec![requested]);
         let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]).with_replica_id(BrokerId(-1));
-        client.send(&format!("{when}, current {current} leader {leader}"), 4, &request)?;
+        client.send(&format!("{when}, current epoch {current}, requested epoch {leader}"), 4, &request)?;
     }
     for offset in 0..14 {
         client.fetch(&format!("{when}, from {offset}"), 12, &fetch(TOPIC, vec![part(0, offset)]))?;
@@ -118,7 +118,7 @@ fn read_everything(client: &mut Client, when: &str, id: Uuid) -> Result<()> {
     }
     let mut wrong = produce("", 7, draft(&[1]).bytes()?);
     wrong.topic_data[0].topic_id = id;
-    client.send(&format!("{when}, written by id"), 13, &wrong)?;
+    client.send(&format!("{when}, to an unknown partition by topic id"), 13, &wrong)?;
     super::cluster::producers(client, TOPIC, &[0, 1])
 }
 
@@ -147,7 +147,7 @@ impl Sessions {
             for n in 0..3 {
                 let request =
                     fetch("", vec![]).with_topics(vec![]).with_session_id(*session).with_session_epoch(*epoch);
-                client.fetch(&format!("{when}, session, {n}"), *v, &request)?;
+                client.fetch(&format!("{when}, incremental fetch {n}"), *v, &request)?;
                 *epoch += 1;
             }
         }
@@ -155,7 +155,7 @@ impl Sessions {
     }
 }
 
-/// Each change of a configuration applies to the next batch, but not to earlier ones.
+/// Sets and clears topic configs one at a time. Each change should apply to the next batch, but not to earlier ones.
 fn change_configs(client: &mut Client, sessions: &mut Sessions) -> Result<()> {
     let large = || draft(&[100; 30]).with(|it| it.records[0].value = Some(vec![b'v'; 300]));
     for (key, value) in [

@@ -78,15 +78,15 @@ fn creation(client: &mut Client) -> Result<()> {
             client.send_sorted(&format!("validate only {label}"), v, &request, sort)?;
             client.send_sorted(&label, v, &create(std::slice::from_ref(topic)), sort)?;
         }
-        client.send("again", v, &create(&[topic(&n("plain"), 2)]))?;
-        client.send("collides", v, &create(&[topic(&format!("plain_{v}"), 2)]))?;
+        client.send("an existing topic", v, &create(&[topic(&n("plain"), 2)]))?;
+        client.send("an underscore in place of a hyphen", v, &create(&[topic(&format!("plain_{v}"), 2)]))?;
         let dotted = [topic(&format!("dot.ted-{v}"), 1)];
         client
             .send_sorted("dotted", v, &create(&dotted), |it| it.topics.iter_mut().for_each(|it| it.configs = None))?;
         client.send("collides with a dot", v, &create(&[topic(&format!("dot_ted-{v}"), 1)]))?;
         client.send("none", v, &create(&[]))?;
-        client.send("twice in one", v, &create(&[topic(&n("twice"), 1), topic(&n("twice"), 2)]))?;
-        client.send_sorted("two bad", v, &create(&[topic("", 1), topic(&n("other"), 0)]), |it| {
+        client.send("the same topic twice", v, &create(&[topic(&n("twice"), 1), topic(&n("twice"), 2)]))?;
+        client.send_sorted("two invalid topics", v, &create(&[topic("", 1), topic(&n("other"), 0)]), |it| {
             it.topics.sort_by(|a, b| a.name.cmp(&b.name));
         })?;
         client.send("timeout 0", v, &create(&[topic(&n("timeless"), 0)]).with_timeout_ms(0))?;
@@ -94,8 +94,8 @@ fn creation(client: &mut Client) -> Result<()> {
     client.send_sorted("the longest name", 7, &create(&[topic(&long, 1)]), |it| {
         it.topics.iter_mut().for_each(|it| it.configs = None)
     })?;
-    client.send("very many", 7, &create(&[topic("very-many", 10_001)]))?;
-    client.send("too many at once", 7, &create(&[topic("too-many-a", 6000), topic("too-many-b", 6000)]))?;
+    client.send("too many partitions", 7, &create(&[topic("very-many", 10_001)]))?;
+    client.send("too many in total", 7, &create(&[topic("too-many-a", 6000), topic("too-many-b", 6000)]))?;
     client.send("internal", 7, &create(&[topic("__cluster_metadata", 1)]))?;
     client.settle()
 }
@@ -128,17 +128,17 @@ fn metadata(client: &mut Client) -> Result<()> {
             client.send_sorted("unknown and known", v, &quiet(&["nobody", "plain-7"]), sort)?;
         }
         client.send(
-            "operations of the topic",
+            "authorized operations of the topic",
             v,
             &quiet(&["plain-7"]).with_include_topic_authorized_operations(true),
         )?;
         client.send(
-            "operations of the cluster",
+            "authorized operations of the cluster",
             v,
             &quiet(&["plain-7"]).with_include_cluster_authorized_operations(true),
         )?;
         client.send(
-            "operations of an invalid topic",
+            "authorized operations of an invalid topic",
             v,
             &quiet(&["no body"]).with_include_topic_authorized_operations(true),
         )?;
@@ -174,7 +174,7 @@ fn growth(client: &mut Client) -> Result<()> {
         };
         for (label, topics) in [
             ("none", vec![]),
-            ("the same", vec![to(1)]),
+            ("the current count", vec![to(1)]),
             ("zero", vec![to(0)]),
             ("negative", vec![to(-1)]),
             ("unknown", vec![to(2).with_name(name("nobody"))]),
@@ -183,14 +183,14 @@ fn growth(client: &mut Client) -> Result<()> {
             ("twice", vec![to(2), to(3)]),
             ("assigned to an unknown broker", vec![on(2, &[&[8]])]),
             ("assigned to no broker", vec![on(2, &[&[]])]),
-            ("assigned too few", vec![on(3, &[&[7]])]),
-            ("assigned too many", vec![on(2, &[&[7], &[7]])]),
-            ("assigned none", vec![on(2, &[])]),
-            ("assigned the same", vec![on(2, &[&[7, 7]])]),
-            ("assigned another factor", vec![on(2, &[&[7, 8]])]),
+            ("too few assignments", vec![on(3, &[&[7]])]),
+            ("too many assignments", vec![on(2, &[&[7], &[7]])]),
+            ("an empty list of assignments", vec![on(2, &[])]),
+            ("assigned to the same broker twice", vec![on(2, &[&[7, 7]])]),
+            ("assigned with another replication factor", vec![on(2, &[&[7, 8]])]),
             ("to two", vec![to(2)]),
             ("to three, assigned", vec![on(3, &[&[7]])]),
-            ("less", vec![to(2)]),
+            ("fewer partitions", vec![to(2)]),
         ] {
             client.send(&format!("validate only, {label}"), v, &request(topics.clone(), true))?;
             client.send(label, v, &request(topics, false))?;
@@ -223,7 +223,7 @@ fn deletion(client: &mut Client) -> Result<()> {
         client.send("bad name", v, &request(&["bad name"]))?;
         client.send("empty name", v, &request(&[""]))?;
         client.send("one", v, &request(&[&names[0]]))?;
-        client.send("it again", v, &request(&[&names[0]]))?;
+        client.send("an already deleted topic", v, &request(&[&names[0]]))?;
         client.send_sorted("twice", v, &request(&[&names[1], &names[1]]), sort)?;
         client.send_sorted("two", v, &request(&[&names[1], &names[2]]), sort)?;
         client.send("the metadata log", v, &request(&["__cluster_metadata"]))?;
@@ -236,11 +236,11 @@ fn deletion(client: &mut Client) -> Result<()> {
                 DeleteTopicsRequest::default().with_topics(states).with_timeout_ms(10_000)
             };
             let id = client.id(&names[3])?;
-            client.send("neither", v, &request(vec![state(None, Uuid::nil())]))?;
-            client.send("both", v, &request(vec![state(Some(&names[3]), id)]))?;
+            client.send("neither name nor id", v, &request(vec![state(None, Uuid::nil())]))?;
+            client.send("both name and id", v, &request(vec![state(Some(&names[3]), id)]))?;
             client.send("an unknown id", v, &request(vec![state(None, UNKNOWN_ID)]))?;
             client.send_sorted(
-                "id and name of one",
+                "the same topic by id and by name",
                 v,
                 &request(vec![state(None, id), state(Some(&names[3]), Uuid::nil())]),
                 sort,
@@ -249,9 +249,9 @@ fn deletion(client: &mut Client) -> Result<()> {
             client.send("by id", v, &request(vec![state(None, id)]))?;
             client.send("by id again", v, &request(vec![state(None, id)]))?;
             client.settle()?;
-            client.send("gone by id", 12, &by_id(id))?;
+            client.send("a deleted topic by id", 12, &by_id(id))?;
         }
-        client.send("gone", 9, &metadata_request(&[&names[0]]).with_allow_auto_topic_creation(false))?;
+        client.send("a deleted topic", 9, &metadata_request(&[&names[0]]).with_allow_auto_topic_creation(false))?;
     }
     Ok(())
 }

@@ -59,7 +59,7 @@ fn init(id_text: &str) -> InitProducerIdRequest {
         .with_producer_epoch(-1)
 }
 
-/// Waits until the transactional id has a coordinator that is loaded, and no transaction that is ending.
+/// Waits until the coordinator of the transactional id has loaded, and any commit or abort in progress has completed.
 fn settle(client: &mut Client, transactional_id: &str) -> Result<()> {
     const WAITS: [i16; 3] = [14, 15, 16];
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id(transactional_id)]);
@@ -83,7 +83,7 @@ fn start(client: &mut Client, transactional_id: &str) -> Result<Producer> {
     settle(client, transactional_id)?;
     let since = Stopwatch::start();
     let mut response = client.call(5, &init(transactional_id))?;
-    // A broker may not have its first block of producer ids yet.
+    // Retry on COORDINATOR_LOAD_IN_PROGRESS (14): the broker may not have its first block of producer ids yet.
     while response.error_code == 14 && since.left_of(LIMIT).is_some() {
         crate::pause::short();
         response = client.call(5, &init(transactional_id))?;
@@ -159,7 +159,7 @@ impl Producer {
     }
 }
 
-/// Sends AddPartitionsToTxn. Apache Kafka returns the partitions in any order.
+/// Sends AddPartitionsToTxn, and sorts the partitions in the response, since Apache Kafka returns them in any order.
 fn add(client: &mut Client, label: &str, version: i16, request: &AddPartitionsToTxnRequest) -> Result<()> {
     client.send_sorted(label, version, request, |response| {
         let transactions =
@@ -195,8 +195,8 @@ fn observe(client: &mut Client, when: &str, producer: &Producer) -> Result<()> {
     Ok(())
 }
 
-/// Runs a transaction with each API in this version, or in its newest if that is lower. With v5, the producer
-/// follows the protocol of `transaction.version` 2 (KIP-890).
+/// Runs a transaction using `version` of each transaction API, or the API's newest version if that is lower. With v5,
+/// the producer follows the protocol of `transaction.version` 2 (KIP-890).
 fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     let transactional_id = format!("version {version}");
     settle(client, &transactional_id)?;
@@ -207,23 +207,23 @@ fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     ] {
         client.send(label, version, &request)?;
     }
-    let initialized = client.send("first", version, &init(&transactional_id))?.context("no response")?;
+    let initialized = client.send("a new producer", version, &init(&transactional_id))?.context("no response")?;
     let mut producer =
         Producer { id: transactional_id, producer_id: initialized.producer_id.0, epoch: initialized.producer_epoch };
     client.send("before the first partition", 0, &producer.describe())?;
-    client.send("commit of nothing", version, &producer.end(true))?;
+    client.send("commit without an open transaction", version, &producer.end(true))?;
     add(client, "a partition that does not exist", version, &producer.add(version, &[0, 99], false))?;
     if version >= 4 {
-        add(client, "verified too early", version, &producer.add(version, &[0], true))?;
+        add(client, "verify a partition before it is added", version, &producer.add(version, &[0], true))?;
     }
     add(client, "two partitions", version, &producer.add(version, &[0, 1], false))?;
-    add(client, "one of them again", version, &producer.add(version, &[1], false))?;
+    add(client, "a partition that was already added", version, &producer.add(version, &[1], false))?;
     if version >= 4 {
-        add(client, "verified", version, &producer.add(version, &[0, 2], true))?;
+        add(client, "verify two partitions, only one of them added", version, &producer.add(version, &[0, 2], true))?;
     }
     let v = if version == 5 { 12 } else { 11 };
     client.send("in the transaction", v, &producer.produce(0, 0)?)?;
-    client.send("another partition than those added", v, &producer.produce(2, 0)?)?;
+    client.send("a partition that was not added", v, &producer.produce(2, 0)?)?;
     let v = version.min(4);
     client.send("without a group", v, &producer.add_offsets(""))?;
     if version < 5 {
@@ -238,7 +238,7 @@ fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     client.send("commit again", version, &producer.end(true))?;
     client.send("abort after the commit", version, &producer.end(false))?;
     observe(client, "committed", &producer)?;
-    client.send("after the end", if version == 5 { 12 } else { 11 }, &producer.produce(1, 2)?)?;
+    client.send("after the commit", if version == 5 { 12 } else { 11 }, &producer.produce(1, 2)?)?;
     if version == 5 {
         (producer.producer_id, producer.epoch) = (ended.producer_id.0, ended.producer_epoch);
     }
@@ -258,7 +258,8 @@ fn fenced(client: &mut Client) -> Result<()> {
         let first = start(client, &format!("fenced {version}"))?;
         client.call(3, &first.add(3, &[1], false))?;
         client.call(11, &first.produce(1, 0)?)?;
-        // InitProducerId returns CONCURRENT_TRANSACTIONS until the open transaction is aborted.
+        // This InitProducerId starts to abort the open transaction, and returns CONCURRENT_TRANSACTIONS. `start` then
+        // waits for the abort and tries again.
         client.send("while a transaction is open", version, &init(&first.id))?;
         let second = start(client, &first.id)?;
         client.send("the new producer", 0, &second.describe())?;
@@ -272,8 +273,8 @@ fn fenced(client: &mut Client) -> Result<()> {
                 request.with_producer_epoch(producer.epoch)
             };
             client.send("with the fenced epoch", version, &own(&first))?;
-            client.send("with its epoch", version, &own(&second))?;
-            client.send("with its epoch again", version, &own(&second))?;
+            client.send("with the new producer's epoch", version, &own(&second))?;
+            client.send("retry with the new producer's epoch", version, &own(&second))?;
         }
     }
     Ok(())
@@ -307,7 +308,7 @@ fn markers(client: &mut Client) -> Result<()> {
             ("an old coordinator epoch", marker(next, 4, &[2])),
             ("abort again", marker(next, 5, &[2])),
         ] {
-            // Apache Kafka returns topics and partitions in any order.
+            // Sort the response: Apache Kafka returns topics and partitions in any order.
             client.send_sorted(label, version, &request, |response| {
                 for marker in &mut response.markers {
                     marker.topics.sort_by(|one, other| one.name.cmp(&other.name));

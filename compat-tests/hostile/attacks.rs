@@ -15,7 +15,7 @@ use crate::pause;
 use crate::raw::frames;
 use crate::rng::Rng;
 
-/// Attacks, and their shares in percent.
+/// The attacks, each with the probability that it is chosen, in percent.
 const ATTACKS: [(&str, u64); 12] = [
     ("random", 12),
     ("lengths", 12),
@@ -40,7 +40,7 @@ const CLIENT_HELLO: &[u8] = &[
 /// Data that all attacks share.
 pub struct Attacker {
     address: String,
-    /// The listener with TLS and a login.
+    /// The address of the SASL_SSL listener.
     secure: String,
     only: Option<String>,
     seeds: Vec<Vec<u8>>,
@@ -52,7 +52,7 @@ impl Attacker {
     /// Prepares frames and decompression bombs.
     ///
     /// # Errors
-    /// There is no such attack.
+    /// `only` names an unknown attack.
     pub fn new(address: &str, secure: &str, only: Option<&str>) -> Result<Self> {
         if let Some(only) = only
             && !ATTACKS.iter().any(|(name, _)| *name == only)
@@ -71,7 +71,7 @@ impl Attacker {
             let chosen = self.only.as_ref().map_or(number < *of, |only| only == name);
             if chosen {
                 count.fetch_add(1, Ordering::Relaxed);
-                // A broker may close the connection on an attack.
+                // Ignore errors: the broker is allowed to close an attacker's connection.
                 let _ = self.run(name, rng, stop);
                 return;
             }
@@ -176,7 +176,7 @@ impl Attacker {
                 stream.write_all(&hello)?;
                 if rng.below(2) == 0 { keep_open(rng, stop) } else { read_responses(&mut stream) }
             }
-            // Logins with wrong passwords, from kcat: the attack needs a complete handshake.
+            // Logins with wrong passwords. They use kcat, because a login needs a complete TLS handshake first.
             "login" => {
                 let user = format!("sasl.username=user-{}", rng.below(100));
                 let options = ["security.protocol=SASL_SSL", "enable.ssl.certificate.verification=false"];

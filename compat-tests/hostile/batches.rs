@@ -1,4 +1,4 @@
-//! Malformed record batches with a valid CRC.
+//! Malformed record batches. Most have a valid CRC, so that they get past the broker's checksum test.
 
 use anyhow::Result;
 
@@ -39,7 +39,7 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
             update_crc(&mut batch);
             batch
         }
-        // Garbage with a compression codec, which may be an unknown one.
+        // A payload of random bytes, labelled with a random compression codec that may not exist.
         4 => {
             let garbage = rng.index(2000);
             let garbage = rng.bytes(garbage);
@@ -66,7 +66,8 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
             batch
         }
         _ => {
-            // A decompression bomb. These are rare, because decompression takes CPU time away from honest clients.
+            // A decompression bomb. Only one batch in eight is a bomb, because decompression takes CPU time away from
+            // honest clients.
             let (codec, bytes) = &bombs[rng.index(bombs.len())];
             batch_with_payload(*codec, bytes, 1, None, 1)?
         }

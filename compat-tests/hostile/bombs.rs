@@ -4,7 +4,7 @@ use std::io::Write;
 
 use anyhow::Result;
 
-/// Decompressed size. It exceeds the limit for requests (100 MiB), and is still generated quickly.
+/// The decompressed size of a bomb: above the request size limit (100 MiB), but small enough to generate quickly.
 const DECOMPRESSED: usize = 160 << 20;
 /// Maximum size of a payload, so that its batch fits `max.message.bytes`.
 const MAX_PAYLOAD: usize = 1_000_000;

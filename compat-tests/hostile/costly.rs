@@ -73,7 +73,7 @@ struct Limits {
 /// `--quick` leaves out most of the kinds that are generated from schemas, `--nodes 1|3` selects one cluster size,
 /// `--kind PREFIX` selects among all kinds by the start of their names, `--max-ms N` is the longest wait of an honest
 /// client (100), `--mib N` the limit for resident memory (512), `--seconds N` the time limit for a kind (2),
-/// `--against kafka`.
+/// and `--against kafka` tests Apache Kafka instead.
 ///
 /// # Errors
 /// Invalid arguments, or a missing program.
@@ -153,7 +153,7 @@ struct Measured {
     /// Resident memory of the largest broker: its peak, and its value afterwards.
     most_kib: u64,
     kept_kib: u64,
-    /// Share of the machine that neither the brokers nor this process used.
+    /// Share of the machine's CPU time used by processes other than the brokers and this one.
     others: f64,
 }
 
@@ -293,7 +293,7 @@ impl CostlyTest {
         while since.left_of(IDLE_TIMEOUT).is_some() {
             let (before, watch) = (cpu(), Stopwatch::start());
             pause::until(watch, Duration::from_millis(100));
-            // Honest clients cause less load than this on each broker.
+            // A broker counts as idle below 40% of one CPU. The honest clients alone cause less load than that.
             let most = watch.elapsed() * 2 / 5;
             if cpu().iter().zip(before).all(|(now, before)| now.saturating_sub(before) < most) {
                 return true;

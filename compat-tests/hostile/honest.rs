@@ -29,7 +29,7 @@ pub struct HonestClient {
 #[derive(Debug, Default)]
 pub struct KcatClient {
     topic: &'static str,
-    /// Options for the connection.
+    /// The kcat arguments that configure the connection.
     options: Vec<String>,
     rounds: usize,
     fault: Option<String>,
@@ -86,10 +86,10 @@ impl HonestClient {
             frames::decode_produce(connection.exchange(frames::produce(TOPIC, -1, &[(self.partition, &batch)])?)?)?;
         ensure!(parts == [(self.partition, 0, self.rounds)], "Produce returned {parts:?} in round {}", self.rounds);
         let response = connection.exchange(frames::fetch(TOPIC, &[(self.partition, self.rounds)], 1 << 20, 500)?)?;
-        let (_, _, bytes) = frames::decode_fetch(response)?.pop().context("a response without a partition")?;
+        let (_, _, bytes) = frames::decode_fetch(response)?.pop().context("the response has no partition")?;
         let found = records(&bytes)?;
         ensure!(found == [(self.rounds, value.into_bytes())], "read back {found:?} in round {}", self.rounds);
-        ensure!(admin::existing_topics(connection, &[TOPIC])? == 1, "Metadata does not know {TOPIC}");
+        ensure!(admin::existing_topics(connection, &[TOPIC])? == 1, "the Metadata response does not list {TOPIC}");
         self.rounds += 1;
         Ok(())
     }
@@ -131,7 +131,7 @@ impl HonestClient {
         let (mut connection, mut next) = (Connection::open(address)?, 0);
         while next < self.rounds {
             let response = connection.exchange(frames::fetch(TOPIC, &[(self.partition, next)], 1 << 20, 500)?)?;
-            let (_, _, bytes) = frames::decode_fetch(response)?.pop().context("a response without a partition")?;
+            let (_, _, bytes) = frames::decode_fetch(response)?.pop().context("the response has no partition")?;
             for (offset, value) in records(&bytes)? {
                 ensure!(offset == next && value == format!("honest {offset}").into_bytes(), "wrong record at {offset}");
                 next += 1;

@@ -32,7 +32,7 @@ const GENERATED: &[&[i16]] = &[
 /// Returns all seed frames with their names (`Api-vN` or `Api-vN-generated`).
 ///
 /// # Errors
-/// The codec cannot encode a request, or Kafka's schemas cannot be fetched.
+/// A request cannot be encoded, or Kafka's schemas cannot be fetched.
 pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
     let mut found = Vec::new();
     let text = |text: &str| StrBytes::from_string(text.to_owned());
@@ -127,7 +127,7 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = topic.with_partitions(vec![partition.with_replicas(Some(vec![BrokerId(77)]))]);
         AlterPartitionReassignmentsRequest::default().with_topics(vec![topic])
     });
-    // All four bytes differ from the id of the running broker, so that malformed copies do not unregister it.
+    // This id differs from the running broker's id in every byte, so malformed copies do not unregister that broker.
     all(&mut found, 0..=0, |_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(0x4d4d_4d4d)));
     all(&mut found, 0..=2, |_| {
         let part = describe_quorum_request::PartitionData::default();
@@ -195,7 +195,7 @@ pub fn write(args: &[String]) -> Result<bool> {
         std::fs::write(dir.join("frame").join(name), frame.get(4..).unwrap_or_default())?;
     }
     for (name, bytes) in super::batches::seeds()? {
-        // The first byte selects the log's rules in the fuzz target; 7 selects no codec.
+        // Prepend the byte that selects the fuzz target's validation rules. 7 means `compression.type=producer`.
         std::fs::write(dir.join("batch").join(name), [&[7], &bytes[..]].concat())?;
     }
     Ok(true)

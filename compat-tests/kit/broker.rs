@@ -1,4 +1,4 @@
-//! Starts, stops and kills a broker, Apache Kafka or Ottla, each from the same `server.properties`.
+//! Starts, stops and kills a broker: either Apache Kafka or Ottla. Both run from the same `server.properties`.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
@@ -109,7 +109,7 @@ impl Node {
     /// Formats the log directories with `kafka-storage format` or `ottla format`. Does nothing if they are formatted.
     ///
     /// # Errors
-    /// The tool fails; the error has its output.
+    /// The tool fails; the error includes its output.
     pub fn format(&self, kind: Kind) -> Result<()> {
         if self.log_dirs().iter().any(|dir| dir.join("meta.properties").exists()) {
             return Ok(());
@@ -143,7 +143,7 @@ impl Node {
     /// Formats the directory if needed, starts a broker on it and waits until it responds to requests.
     ///
     /// # Errors
-    /// The broker exits or does not respond in time; the error has the end of its log.
+    /// The broker exits or does not respond in time; the error includes the end of its log.
     pub fn start(&self, kind: Kind) -> Result<Broker> {
         self.format(kind)?;
         self.start_without_format(kind)
@@ -169,7 +169,7 @@ impl Node {
         let mut command = match kind {
             Kind::Kafka => {
                 let mut java = self.layout.release.jars()?.java(384, "INFO");
-                // Apache Kafka opens only URLs that are also listed in this system property.
+                // Allow the configured OAuth endpoints: Apache Kafka opens only URLs listed in this system property.
                 let urls = self.layout.extra.iter().filter(|(key, _)| key.ends_with("endpoint.url"));
                 let urls: Vec<&str> = urls.map(|(_, url)| url.as_str()).collect();
                 if !urls.is_empty() {
@@ -188,7 +188,7 @@ impl Node {
         Process::start(command, &self.log(kind))
     }
 
-    /// Returns the path of the log file of a broker of this kind.
+    /// Returns the path of the file that receives the output of a broker of this kind.
     pub fn log(&self, kind: Kind) -> PathBuf {
         self.dir.join(format!("{}.log", kind.name()))
     }
@@ -196,7 +196,7 @@ impl Node {
     /// Waits until the broker responds to requests.
     ///
     /// # Errors
-    /// The broker exits or does not respond in time; the error has the end of its log.
+    /// The broker exits or does not respond in time; the error includes the end of its log.
     pub fn wait_until_ready(&self, process: &Process) -> Result<()> {
         wait_until_ready(process, self.port)
     }

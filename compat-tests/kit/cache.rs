@@ -19,7 +19,7 @@ pub fn cached(name: &str, files: &[(&str, &str)], make: impl FnOnce(&Path) -> Re
         return Ok(dir);
     }
     std::fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
-    // Made under a temporary name and renamed at the end: an interrupted run leaves no incomplete folder in use.
+    // Build under a temporary name and rename at the end, so that later runs never use an incomplete folder.
     let making = tempfile::Builder::new().prefix("making-").tempdir_in(&cache)?;
     for (file, text) in files {
         let path = making.path().join(file);
@@ -29,7 +29,7 @@ pub fn cached(name: &str, files: &[(&str, &str)], make: impl FnOnce(&Path) -> Re
     make(making.path())?;
     let here = making.keep();
     if let Err(error) = std::fs::rename(&here, &dir) {
-        // Another run may have made the folder in the meantime.
+        // Discard this copy. If another run has made the folder in the meantime, use that one.
         let _ = std::fs::remove_dir_all(&here);
         if !dir.is_dir() {
             return Err(error).with_context(|| format!("cannot make {}", dir.display()));
@@ -38,7 +38,7 @@ pub fn cached(name: &str, files: &[(&str, &str)], make: impl FnOnce(&Path) -> Re
     Ok(dir)
 }
 
-/// Runs a program in this folder and returns its stdout.
+/// Runs a program in `dir` and returns its stdout.
 ///
 /// # Errors
 /// The program is missing or fails; the error has its output.

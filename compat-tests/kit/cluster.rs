@@ -154,7 +154,7 @@ impl Cluster {
     pub fn end(mut self, clean: bool) -> Result<Vec<Node>> {
         let brokers: Vec<Broker> = self.brokers.iter_mut().filter_map(Option::take).collect();
         // A controlled shutdown needs a majority of the voters, which is lost while the last two nodes stop. Apache
-        // Kafka would then wait for five minutes.
+        // Kafka would then wait for five minutes, so kill its last two nodes instead.
         let with_majority = brokers.len().saturating_sub(2);
         let always_stops = self.kind == Kind::Ottla;
         for (at, broker) in brokers.into_iter().enumerate() {

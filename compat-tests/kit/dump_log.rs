@@ -39,8 +39,8 @@ impl Compacted {
         Ok(Self(all))
     }
 
-    /// Marks all partitions of a topic as compacted to the end: after a kill, the checkpoint may lag behind the
-    /// cleaner.
+    /// Marks all partitions of a topic as compacted to the end: after the broker is killed, the checkpoint may lag
+    /// behind the cleaner.
     #[must_use]
     pub fn and(mut self, topic: &str, partitions: i32) -> Self {
         self.0.extend((0..partitions).map(|n| (format!("{topic}-{n}"), i64::MAX)));
@@ -65,7 +65,7 @@ pub fn cleaner_offsets(log_dir: &Path) -> Result<BTreeMap<String, i64>> {
     let mut offsets = BTreeMap::new();
     for line in text.lines().skip(2) {
         let fields: Vec<&str> = line.split(' ').collect();
-        let [topic, partition, offset] = fields.as_slice() else { bail!("{line:?} in cleaner-offset-checkpoint") };
+        let [topic, partition, offset] = fields.as_slice() else { bail!("bad cleaner checkpoint line {line:?}") };
         offsets.insert(format!("{topic}-{partition}"), offset.parse()?);
     }
     Ok(offsets)
@@ -78,7 +78,7 @@ pub fn faults<'a>(output: &'a str, compacted: &Compacted) -> Vec<&'a str> {
         if let Some(name) = line.strip_prefix("Non-consecutive offsets in ") {
             file = name.trim();
         } else if let Some((before, _)) = line.split_once(" is followed by ") {
-            // The tool reports a gap after -1 for every segment but the first of a log.
+            // Ignore a gap after offset -1: the tool reports one for every segment of a log except the first.
             let before = before.trim().parse().unwrap_or(i64::MAX);
             if before != -1 && !compacted.may_have_gap(file, before) {
                 faults.push(line);

@@ -14,7 +14,7 @@ pub fn go() -> Result<Command> {
     let ours = paths::cache()?.join("tools/go/bin/go");
     if ours.is_file() {
         let mut go = Command::new(ours);
-        // The pinned version; no other one is downloaded.
+        // The cached toolchain is the pinned version, so stop it from downloading another one.
         go.env("GOTOOLCHAIN", "local").env_remove("GOROOT");
         return Ok(go);
     }

@@ -25,7 +25,7 @@ impl Kdc {
     /// Creates the realm in this folder, and starts its KDC.
     ///
     /// # Errors
-    /// The programs are missing, or the KDC does not start.
+    /// MIT Kerberos is not installed, or the KDC does not start.
     pub fn start(folder: &Path) -> Result<Self> {
         std::fs::create_dir_all(folder)?;
         let (port, path) = (port::free()?, folder.display());
@@ -43,7 +43,7 @@ impl Kdc {
         let process = Process::start(program(folder, "krb5kdc", &["-n"]), &folder.join("kdc.log"))?;
         while TcpStream::connect(("127.0.0.1", port)).is_err() {
             process.ensure_running()?;
-            ensure!(process.started().elapsed() < LIMIT, "the KDC does not listen");
+            ensure!(process.started().elapsed() < LIMIT, "timed out waiting for the KDC to listen");
             pause::short();
         }
         Ok(Self { folder: folder.to_owned(), process })

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the address of the HTTP server from the log output of a node. After restarts, it is the latest address.
+/// Returns the address of the metrics endpoint that a node logged most recently.
 pub fn address(log: &str) -> Option<String> {
     let (_, url) = log.rsplit_once("metrics are served on http://")?;
     Some(url.split_once('/')?.0.to_owned())

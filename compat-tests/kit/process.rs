@@ -82,7 +82,7 @@ impl Process {
     /// Sends SIGTERM and returns the exit status.
     ///
     /// # Errors
-    /// The process still runs after the limit. It is killed then.
+    /// The process is still running after `limit`, in which case it is killed.
     pub fn terminate(&self, limit: Duration) -> Result<ExitStatus> {
         self.signal(Signal::TERM);
         if let Some(status) = self.wait(limit) {
@@ -169,7 +169,7 @@ impl Process {
         if lock(&self.exit_status.0).is_none()
             && let Some(pid) = i32::try_from(self.pid).ok().and_then(Pid::from_raw)
         {
-            // This fails if the process has just exited, which is harmless.
+            // Ignore the error: it only means that the process has just exited.
             let _ = kill_process_group(pid, signal);
         }
     }
@@ -194,7 +194,7 @@ pub fn cpu(pid: u32) -> Result<Duration> {
 pub fn machine_cpu() -> Result<Duration> {
     let stat = std::fs::read_to_string("/proc/stat")?;
     let all = stat.lines().next().context("/proc/stat is empty")?.split_whitespace().skip(1);
-    // user, nice, system, idle, iowait, irq, softirq, steal
+    // The fields are user, nice, system, idle, iowait, irq, softirq and steal. Sum all but idle and iowait.
     let spent = all.take(8).enumerate().filter(|(at, _)| !matches!(at, 3 | 4));
     Ok(ticks(spent.map(|(_, field)| field.parse::<u64>()).sum::<Result<u64, _>>()?))
 }
@@ -209,8 +209,8 @@ impl Drop for Process {
     }
 }
 
-/// Returns the same command under `setpriv --pdeathsig KILL`: a test program that is killed cannot clean up its child
-/// processes.
+/// Returns the same command under `setpriv --pdeathsig KILL`, so that the kernel kills the child when the test program
+/// ends. A test program that is killed cannot clean up its own child processes.
 fn killed_with_parent(command: &Command) -> Command {
     let mut wrapped = Command::new("setpriv");
     wrapped.args(["--pdeathsig", "KILL", "--"]).arg(command.get_program()).args(command.get_args());
@@ -227,7 +227,7 @@ fn killed_with_parent(command: &Command) -> Command {
 }
 
 /// Starts the program on a thread that lives as long as this process. `--pdeathsig` fires when the parent thread ends,
-/// and the threads of checks end while their brokers are still in use.
+/// and the calling thread may end while the broker that it started is still in use.
 fn spawn(command: Command) -> Result<Child> {
     type Request = (Command, Sender<io::Result<Child>>);
     static SPAWNER: OnceLock<Mutex<Sender<Request>>> = OnceLock::new();

@@ -37,10 +37,10 @@ fn run(program: &OsStr, args: &[&str], input: &[u8]) -> Result<Output> {
         .spawn()?;
     let mut stdin = child.stdin.take().context("the program has no stdin")?;
     let input = input.to_owned();
-    // The program may exit before it has read everything; its status shows whether that is a failure.
+    // Ignore write errors: the program may exit before it has read all input, and its status shows whether it failed.
     let writer = std::thread::spawn(move || drop(stdin.write_all(&input)));
     let output = child.wait_with_output()?;
-    // The thread never panics.
+    // Ignore the result: the writer thread never panics.
     let _ = writer.join();
     Ok(Output {
         status: output.status.code().unwrap_or(-1),

@@ -40,7 +40,7 @@ pub struct Layout {
 pub struct ExtraListener {
     name: &'static str,
     protocol: &'static str,
-    /// In a cluster this is the port of the first node, or 0 for any free one.
+    /// In a cluster this is the port of the first node, or 0 for any free port.
     pub port: u16,
 }
 
@@ -111,7 +111,7 @@ impl Layout {
         rows.retain(|(key, _)| !self.extra.iter().any(|(other, _)| other == key));
         let extra = self.extra.iter().map(|(key, value)| (key.as_str(), value.clone()));
         rows.into_iter().chain(extra).fold(String::new(), |mut text, (key, value)| {
-            // Writing to a String never fails.
+            // Writing to a String never fails, so ignore the result.
             let _ = writeln!(text, "{key}={value}");
             text
         })

@@ -41,7 +41,7 @@ struct Row {
 }
 
 impl Report {
-    /// Runs the checks on this many threads. A panic is a failure.
+    /// Runs the checks on up to `threads` threads. A check that panics counts as failed.
     #[expect(clippy::print_stdout, reason = "the report is for the person at the terminal")]
     pub fn run(&self, checks: &[Check<'_>], threads: usize) {
         let next = AtomicUsize::new(0);

@@ -1,4 +1,4 @@
-//! A temporary directory that is deleted at the end, unless the check failed.
+//! A temporary directory that is deleted when dropped, unless it is kept to debug a failed check.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -126,7 +126,8 @@ impl Authority {
         Ok(Self { folder: folder.to_owned(), issuer: Issuer::new(params, key) })
     }
 
-    /// Creates a certificate for this machine, or replaces it: `NAME.pem`, `NAME-key.pem`, and both in `NAME-all.pem`.
+    /// Issues a certificate for localhost. Writes the certificate to `NAME.pem`, its key to `NAME-key.pem`, and both to
+    /// `NAME-all.pem`, replacing any existing files.
     ///
     /// # Errors
     /// A file cannot be written.

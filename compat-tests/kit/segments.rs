@@ -14,7 +14,7 @@ pub fn segments(partition: &Path) -> Result<BTreeMap<i64, PathBuf>> {
     for file in std::fs::read_dir(partition)? {
         let path = file?.path();
         if path.extension().is_some_and(|end| end == "log") {
-            let stem = path.file_stem().context("a file without a name")?.to_string_lossy();
+            let stem = path.file_stem().context("a segment file has no name")?.to_string_lossy();
             segments.insert(stem.parse()?, path);
         }
     }

@@ -70,7 +70,7 @@ impl Tools {
             let mut stdout = BufReader::new(stdout);
             while let Ok((id, output)) = read_result(&mut stdout) {
                 let sender: Option<Sender<Output>> = lock(&calls).remove(&id);
-                // Sending fails if the caller has already timed out.
+                // Ignore a failed send: it means that the caller has already timed out.
                 sender.map(|sender| sender.send(output));
             }
             lock(&calls).clear();
@@ -81,7 +81,7 @@ impl Tools {
     /// Runs a main class with these arguments and returns its output.
     ///
     /// # Errors
-    /// The JVM has ended or the tool does not finish. A failure of the tool is in the output's status.
+    /// The JVM has ended or the tool does not finish. A nonzero exit status is not an error here.
     pub fn run(&self, main: &str, args: &[&str]) -> Result<Output> {
         let output = self.begin(main, args)?;
         output.recv_timeout(LIMIT).with_context(|| format!("{main} {args:?} did not finish"))
@@ -111,7 +111,7 @@ impl Tools {
 
 impl Drop for Tools {
     fn drop(&mut self) {
-        // The JVM ends by itself when its stdin is closed; the kill is for one that hangs.
+        // Closing stdin makes the JVM exit. Kill it as well, in case it hangs.
         *lock(&self.stdin) = None;
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -28,7 +28,7 @@ pub fn group(id: &str) -> GroupId {
     GroupId(StrBytes::from_string(id.to_owned()))
 }
 
-/// Waits until the coordinator of a group has loaded it. FindCoordinator creates `__consumer_offsets` if necessary.
+/// Waits until a group's coordinator has finished loading. FindCoordinator creates `__consumer_offsets` if necessary.
 ///
 /// # Errors
 /// The coordinator is not ready in time.
@@ -156,7 +156,7 @@ pub fn delete_records(connection: &mut Connection, topic: &str, partition: i32, 
 pub fn wait_served(connection: &mut Connection, topic: &str, partitions: i32) -> Result<()> {
     let since = Stopwatch::start();
     loop {
-        // Connection errors are not retried.
+        // Fail at once on a connection error; retry only while a partition has no leader.
         let ends = end_offsets(connection, topic, partitions)?;
         if ends.iter().all(Option::is_some) {
             return Ok(());
@@ -190,7 +190,7 @@ pub fn offsets_at(
     let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(requested.collect());
     let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
     let response = connection.call(6, &request)?;
-    // Apache Kafka does not return the partitions in request order.
+    // Apache Kafka does not return the partitions in request order, so sort them.
     let mut parts: Vec<_> = response.topics.into_iter().flat_map(|topic| topic.partitions).collect();
     parts.sort_by_key(|part| part.partition_index);
     Ok(parts.into_iter().map(|part| (part.error_code == 0).then_some(part.offset)).collect())
@@ -218,7 +218,7 @@ pub fn producer_id(connection: &mut Connection) -> Result<(i64, i16)> {
     loop {
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         let response = connection.call(4, &request)?;
-        // A broker that has just started may not have a block of producer ids yet.
+        // Retry on any error code: a broker that has just started may not have a block of producer ids yet.
         if response.error_code == 0 {
             return Ok((response.producer_id.0, response.producer_epoch));
         }

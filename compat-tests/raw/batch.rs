@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail, ensure};
 /// Size of a batch header: the bytes before the records.
 pub const HEADER: usize = 61;
 
-/// The idempotent producer of a batch.
+/// The header fields that an idempotent producer sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Producer {
     pub id: i64,
@@ -139,7 +139,7 @@ pub fn put_unsigned(out: &mut Vec<u8>, mut value: u64) {
     out.push(value.to_le_bytes()[0]);
 }
 
-/// Reads a zigzag varint and removes it from the bytes.
+/// Reads a zigzag varint and advances `bytes` past it.
 ///
 /// # Errors
 /// The bytes end within the varint, or it is longer than 64 bits.

@@ -28,7 +28,7 @@ pub struct Connection {
 /// # Errors
 /// The request has a field that this version does not have.
 pub fn frame<R: Request>(correlation_id: i32, version: i16, request: &R) -> Result<Vec<u8>> {
-    let key = ApiKey::try_from(R::KEY).ok().context("an unknown API")?;
+    let key = ApiKey::try_from(R::KEY).ok().context("the API key is unknown")?;
     let mut out = BytesMut::zeroed(4);
     RequestHeader::default()
         .with_request_api_key(R::KEY)
@@ -80,7 +80,7 @@ impl Connection {
     pub fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         let bytes = frame(self.next, version, request)?;
         let mut body = self.exchange(bytes)?;
-        let key = ApiKey::try_from(R::KEY).ok().context("an unknown API")?;
+        let key = ApiKey::try_from(R::KEY).ok().context("the API key is unknown")?;
         ResponseHeader::decode(&mut body, key.response_header_version(version))?;
         let response = R::Response::decode(&mut body, version).with_context(|| format!("{key:?} v{version}"))?;
         ensure!(body.is_empty(), "{} bytes follow the response to {key:?} v{version}", body.len());
@@ -121,7 +121,7 @@ impl Connection {
         self.stream.write_all(frame).context("sending")
     }
 
-    /// Receives the next response, without its length.
+    /// Receives the next response, without its length prefix.
     ///
     /// # Errors
     /// The connection is closed, or no response arrives in time.
@@ -148,7 +148,7 @@ impl Connection {
 
     /// Closes the connection, for all clones of it.
     pub fn close(&self) {
-        // It may be closed already.
+        // Ignore the error: the connection may be closed already.
         let _ = self.stream.shutdown(Shutdown::Both);
     }
 }

@@ -56,10 +56,10 @@ pub fn decode_produce(response: Bytes) -> Result<(i32, Vec<ProducedPartition>)> 
     Ok((header.correlation_id, parts.map(|part| (part.index, part.error_code, part.base_offset)).collect()))
 }
 
-/// Encodes a Fetch frame without a fetch session.
+/// Encodes a Fetch frame without a fetch session. `from` holds pairs of partition index and fetch offset.
 ///
 /// # Errors
-/// Never with a valid topic name.
+/// The request cannot be encoded, which does not happen with a valid topic name.
 pub fn fetch(topic: &str, from: &[(i32, i64)], partition_max_bytes: i32, wait_ms: i32) -> Result<Vec<u8>> {
     fetch_in_epoch(topic, from, -1, partition_max_bytes, wait_ms)
 }

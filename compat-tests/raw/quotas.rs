@@ -38,7 +38,7 @@ pub fn set_quotas(connection: &mut Connection, client_id: &'static str) -> Resul
 /// Produces while `continues(bytes sent so far)` returns true. Returns the total request bytes and the elapsed time.
 ///
 /// # Errors
-/// A response has an error code, or does not come.
+/// A response has an error code, or does not arrive.
 pub fn produce(
     connection: &mut Connection,
     client_id: &str,

@@ -21,7 +21,7 @@ pub fn fetch_all(
     loop {
         let response = connection.exchange(frames::fetch(topic, &[(partition, next)], max_bytes, 0)?)?;
         let (_, high_watermark, bytes) =
-            frames::decode_fetch(response)?.pop().context("a response without a partition")?;
+            frames::decode_fetch(response)?.pop().context("the Fetch response has no partition")?;
         if next >= high_watermark {
             return Ok(fetched);
         }
@@ -33,6 +33,6 @@ pub fn fetch_all(
             next = end;
             fetched.push(batch);
         }
-        ensure!(whole > 0, "{topic}-{partition} has no records at {next}, its high watermark is {high_watermark}");
+        ensure!(whole > 0, "{topic}-{partition} has no records at {next}, but its high watermark is {high_watermark}");
     }
 }

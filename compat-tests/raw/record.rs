@@ -53,7 +53,7 @@ pub struct BatchOptions {
 /// # Errors
 /// There is no record, or a codec fails.
 pub fn encode_batch(records: &[NewRecord], options: BatchOptions) -> Result<Vec<u8>> {
-    let base = records.first().context("a batch without records")?.timestamp;
+    let base = records.first().context("a batch needs at least one record")?.timestamp;
     let (mut payload, mut count, mut newest) = (Vec::new(), 0i32, base);
     for new in records {
         let mut record = vec![0];
@@ -128,9 +128,9 @@ pub fn read(bytes: &[u8]) -> Result<Vec<StoredBatch>> {
 
 fn read_one(bytes: &[u8]) -> Result<StoredBatch> {
     let at = |from: usize| bytes.get(from..).context("the batch header is truncated");
-    let i64_at = |from: usize| -> Result<i64> { Ok(i64::from_be_bytes(*at(from)?.first_chunk().context("short")?)) };
-    let i32_at = |from: usize| -> Result<i32> { Ok(i32::from_be_bytes(*at(from)?.first_chunk().context("short")?)) };
-    let i16_at = |from: usize| -> Result<i16> { Ok(i16::from_be_bytes(*at(from)?.first_chunk().context("short")?)) };
+    let i64_at = |from: usize| -> Result<i64> { Ok(i64::from_be_bytes(*at(from)?.first_chunk().context("cut off")?)) };
+    let i32_at = |from: usize| -> Result<i32> { Ok(i32::from_be_bytes(*at(from)?.first_chunk().context("cut off")?)) };
+    let i16_at = |from: usize| -> Result<i16> { Ok(i16::from_be_bytes(*at(from)?.first_chunk().context("cut off")?)) };
     ensure!(i32_at(17)?.cast_unsigned() == crc32c::crc32c(at(21)?), "the CRC does not match");
     let (base, attributes, base_timestamp, count) = (i64_at(0)?, i16_at(21)?, i64_at(27)?, i32_at(57)?);
     let payload = decompressed(attributes & 7, at(HEADER)?)?;
@@ -140,7 +140,7 @@ fn read_one(bytes: &[u8]) -> Result<StoredBatch> {
         let length = usize::try_from(varint(&mut rest)?)?;
         let (mut record, after) = rest.split_at_checked(length).context("a record is longer than its batch")?;
         rest = after;
-        record = record.get(1..).context("an empty record")?;
+        record = record.get(1..).context("a record is empty")?;
         let timestamp = base_timestamp + varint(&mut record)?;
         let offset = base + varint(&mut record)?;
         let (key, value) = (field(&mut record)?, field(&mut record)?);
@@ -174,7 +174,7 @@ fn compressed(codec: Codec, payload: Vec<u8>) -> Result<Vec<u8>> {
             out.write_all(&payload)?;
             out.finish()?
         }
-        // In xerial frames, as the Java client writes them.
+        // Use xerial framing, as the Java client does.
         Codec::Snappy => {
             let block = snap::raw::Encoder::new().compress_vec(&payload)?;
             let length = u32::try_from(block.len())?.to_be_bytes();
@@ -194,7 +194,7 @@ const XERIAL: &[u8] = b"\x82SNAPPY\0";
 fn decompressed(codec: i16, payload: &[u8]) -> Result<Vec<u8>> {
     let mut out = Vec::new();
     match codec {
-        // A batch whose records were all removed by compaction has no compressed frame.
+        // Skip decompression: a batch whose records were all removed by compaction has no compressed frame.
         _ if payload.is_empty() => {}
         0 => out.extend_from_slice(payload),
         1 => drop(flate2::read::MultiGzDecoder::new(payload).read_to_end(&mut out)?),

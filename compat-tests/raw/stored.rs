@@ -27,7 +27,7 @@ fn fetch_partition(connection: &mut Connection, topic: &str, partition: i32, end
         let response = connection.exchange(frames::fetch(topic, &[(partition, next)], 8 << 20, 1000)?)?;
         let before = next;
         for (_, _, bytes) in frames::decode_fetch(response)? {
-            // The last batch may be incomplete; the next response contains it in full.
+            // `split_batches` skips an incomplete last batch, which the next fetch returns in full.
             for whole in split_batches(&bytes) {
                 batches.extend(record::read(whole.bytes)?);
                 next = whole.base + whole.offsets;

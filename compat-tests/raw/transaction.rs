@@ -66,7 +66,7 @@ impl Transactional {
         Self { id, producer_id, epoch, sequences: BTreeMap::new() }
     }
 
-    /// Continues with the producer id and epoch of an EndTxn response (KIP-890).
+    /// Adopts the producer id and epoch from an EndTxn response (KIP-890).
     pub fn renew(&mut self, producer_id: i64, epoch: i16) {
         if producer_id >= 0 && (producer_id, epoch) != (self.producer_id, self.epoch) {
             (self.producer_id, self.epoch) = (producer_id, epoch);
@@ -236,7 +236,7 @@ impl TransactionalProducer {
     pub fn end(&mut self, connection: &mut Connection, commit: bool) -> Result<()> {
         let request = self.state.end(commit);
         retry("EndTxn", || Ok(connection.call(3, &request)?.error_code))?;
-        // Sent twice: the second response has no error only after the markers are written.
+        // Wait for the markers by repeating EndTxn: the repeat succeeds only once they are written.
         retry("EndTxn", || Ok(connection.call(3, &request)?.error_code))
     }
 }

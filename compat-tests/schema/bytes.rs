@@ -36,7 +36,7 @@ impl Schema {
         let mut out = [&[0_u8; 4][..], &key.to_be_bytes(), &version.to_be_bytes(), &[0; 4]].concat();
         out.extend(i16::try_from(client_id.len())?.to_be_bytes());
         out.extend(client_id.as_bytes());
-        // A flexible header ends with its number of tagged fields.
+        // A flexible header ends with its number of tagged fields, so append a 0.
         out.extend(self.flexible.has(version).then_some(0_u8));
         put_fields(&mut out, &self.fields, value, self.at(version))?;
         let length = i32::try_from(out.len() - 4)?;
@@ -71,7 +71,7 @@ fn put_fields(out: &mut Vec<u8>, fields: &[Field], value: &Value, at: At) -> Res
         } else if *value != Value::default_of(field, at.version) {
             let mut bytes = Vec::new();
             match (&field.kind, value) {
-                // Null is encoded differently in a tagged field.
+                // In a tagged field, a null struct is written as 0 instead of -1.
                 (FieldType::Struct(..), Value::Null) => bytes.push(0),
                 _ => put(&mut bytes, &field.kind, value, field.nullable.has(at.version), at)?,
             }

@@ -96,7 +96,7 @@ impl Schemas {
         for entry in std::fs::read_dir(libs)? {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            // Kafka Streams has a message of its own, which no broker reads.
+            // Skip the Kafka Streams jars: they define a message that no broker reads.
             let speaks = name.starts_with("kafka-") && !name.starts_with("kafka-streams");
             if !(speaks && name.ends_with(".jar")) {
                 continue;
@@ -144,7 +144,7 @@ fn schema(text: &str) -> Result<Schema> {
     })
 }
 
-/// Removes the comments that Kafka's schemas have in their JSON.
+/// Removes the `//` comments from a schema, so that it is valid JSON.
 fn without_comments(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     let (mut quoted, mut commented) = (false, false);

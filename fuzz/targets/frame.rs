@@ -61,7 +61,7 @@ fuzz_target!(|data: &[u8]| {
     let Ok(header) = Header::decode(APIS, &mut frame) else { return };
     let session = Session::new(IpAddr::V4(Ipv4Addr::LOCALHOST), "PLAINTEXT".into(), SecurityProtocol::Plaintext);
     let served = pin!(dispatch(&Node, Context::new(header, Arc::new(session)), frame));
-    // Decoding never waits.
+    // Decoding never waits, so poll once instead of starting a runtime.
     let Poll::Ready(_) = served.poll(&mut Task::from_waker(Waker::noop())) else {
         panic!("decoding did not complete in one poll");
     };

@@ -21,7 +21,7 @@ const STRAY: &[&str] = &[
     concat!("/ro", "ot/"),
 ];
 
-/// Parts of the standard library that pure crates must not use.
+/// Parts of the standard library that the side-effect-free crates in [`PURE`] must not use.
 const EFFECTS: &[&str] = &[
     "std::fs",
     "TcpStream",
@@ -37,7 +37,7 @@ const EFFECTS: &[&str] = &[
 ];
 
 /// Parts of tokio and of the standard library that only `host` may use: a task or thread that is started with them does
-/// not see the clocks and random numbers of its node.
+/// not inherit its node's clocks and random number generator.
 const HOST_ONLY: &[&str] = &[
     "tokio::runtime",
     "tokio::spawn",
@@ -116,7 +116,7 @@ fn files(wanted: impl Fn(&str) -> bool) -> Result<Vec<(String, String)>> {
         shell::output(shell::program("git", &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?)?;
     let mut files = Vec::new();
     for path in list.split('\0').filter(|path| !path.is_empty() && wanted(path)) {
-        // Skip files that are deleted but not yet committed, and binary ones.
+        // Ignore read errors, to skip binary files and deleted files that git still lists.
         if let Ok(text) = std::fs::read_to_string(paths::checkout()?.join(path)) {
             files.push((path.to_owned(), text));
         }

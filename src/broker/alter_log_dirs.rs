@@ -33,7 +33,7 @@ pub struct AlterLogDirsManager {
     altering: Mutex<()>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     stop: watch::Sender<bool>,
-    /// One permit for each replica that may be copied at a time (`num.replica.alter.log.dirs.threads`).
+    /// Limits how many replicas are copied at the same time (`num.replica.alter.log.dirs.threads`).
     permits: Arc<Semaphore>,
     /// Wakes the tasks of the moves when new metadata is published.
     pub metadata_watchers: Watchers,
@@ -198,11 +198,11 @@ struct AlterLogDirsTask {
     future: Arc<FutureReplica>,
     stop: watch::Receiver<bool>,
     wakeup: Arc<Notify>,
-    /// Time of the last assignment sent to the controller.
+    /// When the directory assignment was last sent to the controller.
     assigned: Instant,
 }
 
-/// The action after a step of the move.
+/// What the task does after a step of the move.
 enum NextStep {
     /// Do the next step at once.
     Continue,
@@ -304,7 +304,7 @@ impl AlterLogDirsTask {
         }
         if !*has_caught_up {
             *has_caught_up = true;
-            // Flush now, so that little is left to flush when the logs are swapped, which blocks appends.
+            // Swapping the logs blocks appends, so flush now to leave little for the swap to flush.
             let logs = node.logs.clone();
             let flushed = self.on_disk(move |replicas| {
                 logs.write_log_start_checkpoint(&replicas.future.dir);

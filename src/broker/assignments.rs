@@ -9,7 +9,7 @@ use model::{DirectoryId, ErrorCode, TopicId};
 use crate::node::Node;
 
 impl Node {
-    /// Reports all pending directory assignments: replicas whose directory differs from the metadata.
+    /// Reports all pending directory assignments: replicas whose directory differs from the one in the metadata.
     pub async fn assign_directories(&self) {
         let replicas = std::mem::take(&mut *self.pending_assignments.lock());
         if replicas.is_empty() {
@@ -34,7 +34,7 @@ impl Node {
             // Per-partition errors, such as for a partition deleted meanwhile, are not retried.
             Ok(Some(ErrorCode::None)) => {}
             failed => {
-                tracing::debug!(response = ?failed, "AssignReplicasToDirs failed; it is retried");
+                tracing::debug!(response = ?failed, "AssignReplicasToDirs failed and will be retried");
                 // Requeue the assignments, without overwriting newer ones made meanwhile.
                 let mut pending = self.pending_assignments.lock();
                 for (key, directory) in replicas {

@@ -51,9 +51,9 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
         .with_configs(configs.collect())
 }
 
-/// Creates topics in one request to the controller, so that its limit for new partitions applies to all of them
-/// together. Waits until they appear in this broker's metadata, and returns the error of each topic that could not be
-/// created.
+/// Creates topics in one request to the controller, so that the controller's limit on new partitions applies to their
+/// total. Waits until the topics appear in this broker's metadata, and returns the error of each topic that could not
+/// be created.
 pub async fn auto_create(node: &Node, names: &[TopicName]) -> BTreeMap<TopicName, ErrorCode> {
     if names.is_empty() {
         return BTreeMap::new();

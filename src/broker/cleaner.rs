@@ -36,10 +36,10 @@ impl Settings {
             bytes_per_second: number(logs.cleaner_io_max_bytes_per_second, f64::MAX),
             backoff_ms: u64::try_from(logs.cleaner_backoff_ms).unwrap_or(0),
             each: CleanerConfig {
-                // At most the size of a Java byte array, which holds Kafka's offset map.
+                // Cap the offset map at 2 GiB, like Kafka, which keeps it in a Java byte array.
                 map_bytes: bytes(logs.cleaner_dedupe_buffer_size).min(i32::MAX as u64),
                 load_factor: number(logs.cleaner_io_buffer_load_factor, 1.0),
-                // One half is for reading, the other for writing.
+                // Halve the I/O buffer: one half is for reading, the other for writing.
                 buffer_bytes: usize::try_from(bytes(i64::from(logs.cleaner_io_buffer_size)) / 2).unwrap_or(0),
             },
         }
@@ -124,7 +124,7 @@ async fn clean_one(
         }
     }
     let has_failed = job.has_failed();
-    // Dropping the job deletes its unfinished files, which may block.
+    // Drop the job on a blocking thread, since dropping it deletes its unfinished files.
     host::task::blocking(move || drop(job)).await?;
     Ok(!has_failed)
 }

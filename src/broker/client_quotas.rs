@@ -110,7 +110,7 @@ impl QuotaManagers {
     }
 
     /// Returns the function that decides how long a request of `size` bytes throttles its client; `None` if no client
-    /// has a quota of the relevant type, or the request is exempt. Consumers' fetches call
+    /// has a quota of the relevant type, or the request is exempt. Fetch requests are throttled by
     /// [`QuotaManagers::record_fetch`] instead.
     pub fn throttle_time(self: &Arc<Self>, context: &Context, size: usize) -> Option<ThrottleTime> {
         let is_produce = context.key() == ApiKey::Produce;

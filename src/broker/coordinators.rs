@@ -129,7 +129,7 @@ impl<M: CoordinatorShard> Coordinators<M> {
         coordinator.cloned().ok_or(ErrorCode::NotCoordinator)
     }
 
-    /// Returns the partition that a group or a transactional id belongs to, even if its coordinator is another broker.
+    /// Returns the partition that a group or a transactional id belongs to, even if another broker leads it.
     ///
     /// # Errors
     /// COORDINATOR_NOT_AVAILABLE if the topic does not exist.

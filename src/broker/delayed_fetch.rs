@@ -29,7 +29,7 @@ pub enum FetchIsolation {
     LogEnd,
     /// The high watermark, for consumers.
     HighWatermark,
-    /// The last stable offset, for consumers that read committed transactions only (KIP-98).
+    /// The last stable offset, for `read_committed` consumers (KIP-98).
     TxnCommitted,
 }
 
@@ -80,8 +80,8 @@ struct NewRecords {
 }
 
 impl DelayedFetch {
-    /// Creates a fetch of `partitions` partitions. Any new records wake it until [`DelayedFetch::set_missing`] is
-    /// called.
+    /// Creates a fetch with the given number of partitions. Any new records wake it until [`DelayedFetch::set_missing`]
+    /// is called.
     pub fn new(isolation: FetchIsolation, partitions: usize) -> Arc<Self> {
         let partitions = (0..partitions).map(|_| DelayedPartition::default()).collect();
         Arc::new(Self { isolation, missing: AtomicI64::new(0), partitions, woken: Notify::new() })
@@ -121,8 +121,8 @@ impl DelayedFetch {
         std::pin::pin!(self.woken.notified()).as_mut().enable()
     }
 
-    /// Adds the new records of the partition at index `at`; `between` returns the size of the records between two
-    /// offsets.
+    /// Counts the new records of the partition at index `at`, and wakes the fetch if it may have enough. `between`
+    /// returns the size of the records between two offsets.
     fn on_new_records(&self, at: u32, log: &Log, between: &mut impl FnMut(Offset, Offset) -> NewRecords) {
         let missing = self.missing.load(Ordering::Acquire);
         if missing <= 0 {
@@ -182,7 +182,7 @@ impl DelayedFetches {
         let mut between = |from: Offset, to: Offset| match last {
             Some((range, records)) if range == (from, to) => records,
             _ => {
-                // If the records cannot be measured, the fetch is woken and reads them itself.
+                // If the records cannot be measured, assume the maximum size, so that the fetch is not woken too late.
                 let records = match log.read(from, i32::MAX as usize, to, true) {
                     Ok(slice) if !slice.ends_at_roll => {
                         NewRecords { bytes: slice.len, begins_segment: slice.position == 0 }

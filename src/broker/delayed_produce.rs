@@ -36,7 +36,7 @@ pub async fn wait_for_isr<P>(
     delayed.iter().for_each(|delayed| delayed.partition.delayed_produces.park(&watcher));
     let mut in_time = true;
     loop {
-        // Checked after parking, so that no change in between is missed.
+        // Check the appends only after the watcher is registered, so that no wakeup is missed.
         delayed.retain(|delayed| match delayed.partition.acknowledged(delayed.end_offset, delayed.leader_term) {
             None => true,
             Some(Ok(())) => false,

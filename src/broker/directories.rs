@@ -69,7 +69,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
             if config.voters.iter().any(|voter| voter.id != config.node_id.0) {
                 bail!(
                     "{} is not formatted, and this node is one of several voters: run `ottla format` first. A voter that \
-                     lost its directory must not format itself, for it could vote a second time",
+                     lost its directory must not format itself, because it could vote a second time",
                     metadata.display()
                 );
             }
@@ -111,7 +111,7 @@ pub async fn failed(config: &NodeConfig, logs: &LogManager) -> String {
         let path = absolute(&config.metadata_log_dir).ok();
         match logs.dirs().find(|dir| Some(dir.path()) == path.as_deref()) {
             Some(dir) => format!("the directory of the metadata log has failed: {}", dir.failed().await),
-            // The metadata log is outside of the log directories and reports its own failures.
+            // The metadata log is outside the log directories and reports its own failures, so wait forever.
             None => std::future::pending().await,
         }
     };
@@ -149,7 +149,8 @@ pub async fn quorum(
     };
     let timeout = Duration::from_millis(settings.election.request_timeout_ms.max(1));
     let transport = Arc::new(VoterTransport::new(config.node_id, addresses, timeout));
-    // No callback for new images: the broker gets the newest image from a watch channel (see `publisher`).
+    // The callback for new metadata images does nothing: the broker gets the newest image from a watch channel (see
+    // `publisher`).
     Ok(Quorum::start(settings, logs.lock_of(&dir), controller, transport, |_| {}).await?.0)
 }
 

@@ -42,7 +42,7 @@ pub struct FollowerPartition {
     pub epoch: LeaderEpoch,
 }
 
-/// The fetch state for one leader, shared with its task.
+/// The fetch state for one leader, shared with the task that fetches from that leader.
 struct LeaderFetcher {
     node: NodeId,
     fetcher: Mutex<Fetcher>,

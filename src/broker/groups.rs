@@ -36,7 +36,8 @@ pub struct GroupCoordinators {
 pub type PendingGroupReply = Result<PendingReply<Groups>, ErrorCode>;
 
 impl GroupCoordinators {
-    /// Creates the registry. Coordinators start when this broker leads partitions of the offsets topic.
+    /// Creates an empty set of coordinators. One starts whenever this broker becomes the leader of a partition of the
+    /// offsets topic.
     pub fn new(config: &NodeConfig) -> Self {
         let compression = match config.groups.offsets_topic_compression_codec {
             1 => Compression::Gzip,
@@ -72,7 +73,7 @@ impl GroupCoordinators {
             }
             next
         };
-        // A coordinator that is loading now gets the latest view once it finishes loading.
+        // The view may change while a coordinator loads, so read it only when loading has finished.
         let latest = self.cluster_view.clone();
         let first = move || vec![Event::ClusterView(latest.lock().clone()), Event::DeleteOrphanedOffsets];
         self.shards.on_metadata(node, image, first);
@@ -132,7 +133,7 @@ impl Node {
         self.groups.shards.of_partition(index)?.send(request)
     }
 
-    /// Returns the partition of the offsets topic with the records of a group, if this broker runs its coordinator.
+    /// Returns the partition of the offsets topic that stores a group, if this broker is the group's coordinator.
     ///
     /// # Errors
     /// NOT_COORDINATOR.
@@ -140,7 +141,7 @@ impl Node {
         Ok(self.groups.shards.of(group)?.partition().clone())
     }
 
-    /// Adds the rebalance history of a group to the tagged fields of its description, if this broker coordinates it.
+    /// If this broker coordinates the group, adds the group's rebalance history to the tagged `fields` of a response.
     /// Topic names are hidden unless the client's `rights` allow it to describe those topics.
     pub async fn add_history(&self, group: &str, rights: &Authorization, fields: &mut TaggedFields) {
         let response = group_result(self.send_to_group(group, Request::GroupHistory(group.to_owned()))).await;

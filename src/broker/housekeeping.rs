@@ -22,8 +22,8 @@ impl Housekeeping {
     pub fn start(node: &Arc<Node>, limits: SharedLimits) -> Self {
         let (node, flushed, tasks) = (node.clone(), node.clone(), node.tasks.clone());
         let task = Worker::essential(&tasks, "housekeeping", |stop| async move {
-            // Directory assignment runs concurrently with the ticks below, so that an unresponsive controller does not
-            // delay log maintenance.
+            // Report the replicas' log directories to the controller in a separate loop, so that an unresponsive
+            // controller does not delay log maintenance.
             let assigning = async {
                 loop {
                     host::task::sleep(TICK).await;
@@ -31,8 +31,8 @@ impl Housekeeping {
                 }
             };
             let ticking = async {
-                // `None` makes the first tick apply the limits: the initial ones lack the per-IP quotas from the
-                // metadata.
+                // Start with `None`, so that the first tick updates the connection limits: the initial limits lack the
+                // per-IP quotas from the metadata.
                 let mut applied = None;
                 let mut offline = node.logs.offline_dirs();
                 let (mut offsets_expired, mut ids_expired) = (host::clock::monotonic(), host::clock::monotonic());

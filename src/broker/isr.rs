@@ -108,7 +108,8 @@ impl<C: ControllerChannel<AlterPartitionRequest>> AlterPartitionSender<'_, C> {
                 AlterPartitionResponse::default()
             }
         };
-        // A partition can have several changes in a request. Their results come back in the same order.
+        // A partition can have several changes in a request. Their results come back in the same order, so queue the
+        // results by partition and take one for each change.
         let mut results: BTreeMap<(TopicId, i32), VecDeque<&AlteredPartition>> = BTreeMap::new();
         for topic in &response.topics {
             for altered in &topic.partitions {
@@ -196,7 +197,7 @@ impl IsrManager {
             };
             let shrinking = async {
                 loop {
-                    // Checks twice per `replica.lag.time.max.ms`, as Kafka does.
+                    // Check twice per `replica.lag.time.max.ms`, as Kafka does.
                     let half = node.config().replication.lag_time_max_ms.unsigned_abs() / 2;
                     host::task::sleep(Duration::from_millis(half.max(1))).await;
                     node.shrink_isrs();

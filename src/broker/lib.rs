@@ -80,7 +80,7 @@ use requests::{UserListener, admission, list_response, text};
 use service::Service;
 use topic_settings::TopicSettings;
 
-/// Time limit for sending the last responses when the node stops.
+/// Time limit for responding to in-flight requests when the node stops.
 const GRACE: Duration = Duration::from_secs(3);
 
 /// A future returned by the methods of [`Running`]. It is boxed because the code of an async function is generated in
@@ -194,7 +194,8 @@ impl Running {
         let controller = match &metadata {
             Metadata::Observer(_) => None,
             Metadata::Voter(quorum) => {
-                // Start serving now: the steps below wait for decisions that need a majority of the voters.
+                // Serve the controller listener now, so that the other voters can reach this node: the steps below need
+                // a working quorum.
                 let server = bound_controller.serve(Arc::new(ControllerService(local.clone())));
                 let liveness_monitor = BrokerLivenessMonitor::start(quorum.clone(), config.node_id, &tasks);
                 let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
@@ -338,8 +339,8 @@ impl Running {
         }
     }
 
-    /// Stops in order: hands partition leadership over, refuses clients, flushes the logs, and marks the directories as
-    /// cleanly shut down.
+    /// Does a controlled shutdown: hands over partition leadership, stops serving clients, flushes the logs, and marks
+    /// the directories as cleanly shut down.
     ///
     /// # Errors
     /// A log or checkpoint could not be written; the logs are recovered at the next startup.
@@ -359,8 +360,8 @@ impl Running {
         if let Some(controller) = &self.controller {
             controller.registration.abort();
         }
-        // Keep the controller's listener open during this step: the other voters need this node's vote to elect another
-        // leader.
+        // Keep the controller's listener open while its voter shuts down: the other voters need this node's vote to
+        // elect another leader.
         match &self.metadata {
             Metadata::Voter(quorum) => quorum.shutdown().await,
             Metadata::Observer(observer) => observer.shutdown().await,
@@ -396,7 +397,7 @@ impl RunningBroker {
             let published = loading.published();
             loading.groups.on_metadata(&loading, &published.image, &published.image, None);
             loading.transactions.on_metadata(&loading, &published.image);
-            // Publishes the newest metadata before the broker is unfenced.
+            // Publish the newest metadata before the broker is unfenced.
             let newest = newest.borrow().clone();
             loading.apply_newest_image(&newest);
             anyhow::Ok(())
@@ -419,7 +420,8 @@ impl RunningBroker {
         self.cleaner.stop().await;
         self.isr_manager.stop().await;
         self.housekeeping.stop().await;
-        // Stop the publisher first, so that no new fetcher, coordinator or log starts.
+        // Stop the metadata publisher before the fetchers and coordinators, so that it cannot start new ones or open
+        // new logs.
         self.publisher.stop().await;
         self.node.fetchers.stop().await;
         self.node.alter_log_dirs.stop().await;
@@ -444,7 +446,8 @@ fn controller_factory(config: &Arc<NodeConfig>, cluster_id: &ClusterId) -> impl 
     move || Controller::new(settings.clone())
 }
 
-/// Opens the logs of all partitions in the image that have a replica here, and applies their leadership.
+/// Opens the logs of all partitions in the image that have a replica here, and makes each replica a leader or a
+/// follower.
 fn load(node: &Node) -> anyhow::Result<()> {
     let published = node.published();
     let image = &published.image;

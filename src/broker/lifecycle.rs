@@ -1,4 +1,4 @@
-//! Registers this broker with the controller, sends its heartbeats, and does its controlled shutdown
+//! Registers this broker with the controller, sends heartbeats, and performs the controlled shutdown
 //! (`BrokerLifecycleManager`).
 //!
 //! 1. [`Node::register`] registers this incarnation of the broker; it starts out fenced.
@@ -166,7 +166,7 @@ impl HeartbeatSender {
     /// Starts the task. The broker must have registered.
     pub fn start(node: &Arc<Node>) -> Self {
         let weak = Arc::downgrade(node);
-        // Directories stay offline until a restart, so their number shows whether another one has failed.
+        // Detect new failures by counting the offline directories: a failed directory stays offline until a restart.
         let mut reported_offline = node.logs.offline_dirs().len();
         let task = node.tasks.spawn("heartbeats", async move {
             let mut has_warned = false;
@@ -219,7 +219,7 @@ impl HeartbeatSender {
     /// Stops the task: the controller gets no more heartbeats.
     pub async fn stop(self) {
         self.task.abort();
-        // The error says only that the task was cancelled.
+        // Ignore the error, which only says that the task was cancelled.
         let _ = self.task.await;
     }
 }
@@ -306,7 +306,7 @@ impl Node {
     /// Returns the part of a heartbeat that describes this broker: all but `want_fence` and `want_shut_down`.
     fn heartbeat_report(&self) -> BrokerHeartbeatRequest {
         let published = self.published();
-        // Controllers understand `cordoned_log_dirs` only if `metadata.version` supports it.
+        // Send `cordoned_log_dirs` only if `metadata.version` guarantees that the controllers understand the field.
         let can_cordon = published.image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
         BrokerHeartbeatRequest {
             broker_id: self.id(),

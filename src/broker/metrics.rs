@@ -68,7 +68,7 @@ impl BrokerMetrics {
 
     /// Returns the histograms that record the latencies of this request; `None` if metrics are not served.
     pub fn times_of(&self, context: &Context) -> Option<Arc<RequestTimes>> {
-        // Replica fetchers use the client id `broker-<id>-fetcher-<n>`, as in Apache Kafka.
+        // Recognize followers by their client id, which is `broker-<id>-fetcher-<n>`, as in Apache Kafka.
         let is_follower = || context.client_id().starts_with("broker-") && context.client_id().contains("-fetcher-");
         let slot = match context.key() {
             ApiKey::Fetch if is_follower() => requests::FETCH_FOLLOWER,
@@ -198,7 +198,7 @@ impl NodePages {
         let (Some((node, connections)), Some(pool)) = (broker, &self.pool) else { return page.into_text() };
         requests::write(&mut page, node, connections, self.starts_interval());
         let groups = Groups::collect(node, pool).await;
-        // Runs on a blocking thread: thousands of partitions take milliseconds to format.
+        // Write the remaining metrics on a blocking thread: thousands of partitions take milliseconds to format.
         let node = node.clone();
         let written = host::task::blocking(move || {
             replicas::write(&mut page, &node);

@@ -72,7 +72,7 @@ pub struct Node {
     pub lifecycle: BrokerLifecycle,
     /// The fetch sessions (KIP-227).
     pub sessions: FetchSessions,
-    /// The limit for parked fetches.
+    /// The limit on fetches that are parked while they wait for records.
     pub delayed_fetch_limit: DelayedFetchLimit,
     /// The group coordinators on this broker.
     pub groups: GroupCoordinators,
@@ -80,7 +80,7 @@ pub struct Node {
     pub transactions: TransactionCoordinators,
     /// Transactions that wait to be verified with their coordinators.
     pub txn_verifications: AddPartitionsToTxnManager,
-    /// The block of producer ids of this broker.
+    /// The block of producer ids that this broker hands out.
     pub producer_ids: ProducerIds,
     /// Assignments of replicas to log directories, not yet reported to the controller (KIP-858).
     pub pending_assignments: Mutex<BTreeMap<(TopicId, PartitionIndex), DirectoryId>>,
@@ -93,7 +93,7 @@ pub struct Node {
     admission: Admission,
     /// The delegation tokens.
     pub tokens: DelegationTokens,
-    /// The keys that sign OAUTHBEARER tokens.
+    /// The keys that verify the signatures of OAUTHBEARER tokens.
     pub json_web_keys: JsonWebKeys,
     /// The ACL authorizer; `None` if none is configured, in which case everything is allowed.
     authorizer: Option<Arc<Authorizer>>,
@@ -211,7 +211,7 @@ impl Node {
         self.epoch.store(epoch.0, Ordering::Release);
     }
 
-    /// Handles a request of this broker to itself, and returns its response if there is one.
+    /// Handles a request that this broker sends to itself, and returns the response if there is one.
     pub async fn handle_own<R: ClientRequest>(&self, request: R) -> Option<R::Response>
     where
         Self: Handle<R>,
@@ -319,7 +319,7 @@ impl Node {
         error.code()
     }
 
-    /// Handles an error of a read, and returns the error for clients.
+    /// Handles a failed log read, and returns the error code for the client.
     pub fn read_failed(&self, at: &TopicPartition, error: &ReadError) -> ErrorCode {
         match error {
             ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
@@ -327,7 +327,7 @@ impl Node {
         }
     }
 
-    /// Returns the leader of a partition and its epoch.
+    /// Returns the leader and the leader epoch of a partition.
     pub fn leader_of(&self, topic: TopicId, index: PartitionIndex) -> Option<(NodeId, LeaderEpoch)> {
         let published = self.image.load();
         let partition = published.image.topic_by_id(topic)?.partitions.get(&index)?;
@@ -381,7 +381,7 @@ impl Node {
             .collect()
     }
 
-    /// Returns an unfenced broker for administration requests; -1 if there is none.
+    /// Returns an unfenced broker to report to clients as the controller; -1 if there is none.
     pub fn any_alive_broker(&self) -> NodeId {
         let published = self.image.load();
         let alive = published.image.brokers.iter().find(|(_, broker)| !broker.fenced);

@@ -29,11 +29,11 @@ use crate::watchers::Watchers;
 /// A replica of a partition, its log and its role.
 ///
 /// The replica starts as a follower. The metadata publisher calls [`Partition::become_leader`] or
-/// [`Partition::become_follower`] for each change of the partition. Leader: [`Partition::append`] for produce requests
-/// and coordinators, then [`Partition::acknowledged`] until an acks=all append is replicated;
-/// [`Partition::on_follower_fetch`] for each fetch of a follower. Follower: [`Partition::append_as_follower`] and
-/// [`Partition::truncate_to`], called by the fetcher. Methods that return an [`IsrChange`] leave it to the caller to
-/// queue it for the controller (see `isr.rs`).
+/// [`Partition::become_follower`] for each change of the partition. On a leader, produce requests and coordinators call
+/// [`Partition::append`], then poll [`Partition::acknowledged`] until an acks=all append is replicated. Each follower
+/// fetch is passed to [`Partition::on_follower_fetch`]. On a follower, the fetcher calls
+/// [`Partition::append_as_follower`] and [`Partition::truncate_to`]. If a method returns an [`IsrChange`], the caller
+/// must queue it for the controller (see `isr.rs`).
 pub struct Partition {
     /// Topic name and partition index.
     pub id: TopicPartition,
@@ -42,9 +42,9 @@ pub struct Partition {
     pub consumer_fetches: DelayedFetches,
     /// Fetches of followers, parked until enough records are appended, committed or not.
     pub follower_fetches: DelayedFetches,
-    /// Wakes the task that moves this replica to another log directory when records are appended.
+    /// The task that moves this replica to another log directory, parked until records are appended.
     pub log_dir_move: Watchers,
-    /// Produce requests with acks=all and coordinators, parked until the high watermark passes their records or the
+    /// Coordinator writes and acks=all produce requests, parked until the high watermark passes their records or the
     /// leadership ends (`DelayedProduce`).
     pub delayed_produces: Watchers,
     /// DeleteRecords requests, parked until the low watermark reaches their offset or the leadership ends
@@ -54,7 +54,7 @@ pub struct Partition {
     pub metrics: Arc<TopicMetrics>,
     /// Validation rules for record batches, from the topic's configuration.
     pub rules: ArcSwap<Rules>,
-    /// Held for reading during appends, so that none is in progress when the role changes or the log is replaced.
+    /// Appends hold the read lock, so that no append is in progress when the role changes or the log is replaced.
     role: RwLock<Role>,
     log: ArcSwap<Log>,
     /// The future replica, while this replica is moving to another log directory. Changed only with `role` held for
@@ -75,7 +75,7 @@ enum Role {
         leader_term: u64,
     },
     Follower {
-        /// The term of the last leadership, or 0.
+        /// The `leader_term` in which this broker last led the partition, or 0 if it never has.
         last_term: u64,
     },
 }
@@ -162,8 +162,8 @@ impl Partition {
             }
         };
         self.leader_epoch.store(epoch.0, Ordering::Release);
-        // Apply the effects before unlocking the role: afterwards a move may replace the log, and the new log would
-        // miss the high watermark.
+        // Apply the effects before unlocking the role: afterwards a move to another log directory may replace the log,
+        // and the new log would miss the high watermark.
         self.apply_effects(&self.log(), &effects);
         drop(role);
         // Wake DeleteRecords requests: they no longer wait for brokers that have just been removed from the replicas.
@@ -229,13 +229,13 @@ impl Partition {
         }
     }
 
-    /// Handles a follower's fetch, with the leader epoch `claimed` in the request. Returns an ISR change for the
+    /// Handles a follower's fetch. `claimed` is the leader epoch in the request. Returns an ISR change for the
     /// controller if the follower may join the ISR.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH if the follower is not a known replica, and the errors of
-    /// [`Partition::check_epoch`]. A fetch from another epoch must not count, because the follower may have truncated
-    /// its log after sending it.
+    /// [`Partition::check_epoch`]. A fetch from another epoch must not count as replication progress, because the
+    /// follower may have truncated its log after sending it.
     pub fn on_follower_fetch(&self, fetch: FollowerFetch, claimed: i32) -> Result<Option<IsrChange>, ErrorCode> {
         let decide = |leader: &mut Leader, now| {
             self.check_epoch(claimed)?;

@@ -12,7 +12,7 @@ use crate::partition::Partition;
 #[derive(Default)]
 pub struct Partitions {
     hosted: RwLock<BTreeMap<(TopicId, PartitionIndex), Arc<Partition>>>,
-    /// Assigned partitions whose logs could not be opened. The publisher tries them again.
+    /// Assigned partitions whose logs could not be opened. The metadata publisher retries opening them.
     unopened: Mutex<BTreeSet<(TopicId, PartitionIndex)>>,
 }
 

@@ -94,13 +94,13 @@ impl Node {
         // Published after the logs are open, so that no handler finds a topic without its log.
         self.publish(Published { image: Image::clone(&image), offset });
         if let Some(node) = self.me() {
-            // Fetchers look up the addresses of leaders in the published image.
+            // Start fetching only now, because fetchers look up the leaders' addresses in the published image.
             self.fetchers.add_partitions(&node, &followers);
         }
         self.alter_log_dirs.metadata_watchers.wake();
         if !delta.brokers.is_empty() {
             // A broker in controlled shutdown waits until all other brokers have seen its leaderships move. Heartbeats
-            // report the published offset, so send one now that the image is published.
+            // report the published offset, so send one right away.
             self.lifecycle.wake();
         }
         self.remove_stopped_replicas(&before.image, &image, &delta);

@@ -41,7 +41,7 @@ pub struct FetchPartition {
 pub struct FetchParams {
     /// Read only committed records, without those of open transactions (`isolation.level=read_committed`, KIP-98).
     pub committed_only: bool,
-    /// True if the request has topic ids, which decides the error for unknown topics.
+    /// True if the request has topic ids, so that an unknown topic is reported as UNKNOWN_TOPIC_ID.
     pub by_id: bool,
     /// Limit for the size of the response.
     pub max_bytes: usize,
@@ -105,7 +105,7 @@ impl FetchResult {
         self.throttled
     }
 
-    /// Replaces UNKNOWN_TOPIC_ID with the error that `instead` returns for the partition's index in the fetch.
+    /// Replaces UNKNOWN_TOPIC_ID with the error that `instead` returns for the partition's position in the fetch.
     pub fn replace_unknown_topic_ids(&mut self, instead: impl Fn(usize) -> ErrorCode) {
         for (at, partition) in self.partitions.iter_mut().enumerate() {
             if partition.error == Some(ErrorCode::UnknownTopicId) {
@@ -206,12 +206,12 @@ impl Node {
     }
 }
 
-/// The context of one read of a partition: the whole fetch that it belongs to.
+/// What the read of one partition needs to know about the fetch as a whole.
 #[derive(Clone, Copy)]
 struct ReadContext<'a> {
     params: &'a FetchParams,
     selector: Option<&'a ReplicaSelector<'a>>,
-    /// The fetch if it is parked, and the index of the partition in it.
+    /// The fetch if it is parked, and the partition's position in that fetch.
     delayed: Option<(&'a DelayedFetch, usize)>,
 }
 
@@ -276,7 +276,8 @@ fn read_partition(
     let failed = |error: ReadError| node.read_failed(&partition.id, &error);
     let slice = log.read(requested.fetch_offset, max, end, is_first).map_err(failed)?;
     if let Some((delayed, at)) = delayed {
-        // If this read hit a limit, later appends cannot add to the response: the partition has no room left.
+        // Tell the parked fetch how many more bytes this partition can contribute. That is 0 if the read hit a limit,
+        // because later appends then cannot add to the response.
         let is_all = slice.next_offset >= end;
         let room = if is_all { (requested.max_bytes.max(0) as usize).saturating_sub(slice.len as usize) } else { 0 };
         delayed.record_read(at, slice.next_offset, slice.len > 0, room);
@@ -289,7 +290,8 @@ fn read_partition(
             log_start: requested.log_start,
         };
         node.record_follower_fetch(partition, fetch, requested.leader_epoch)?;
-        // In-sync replicas are never throttled: acks=all waits for them (`ReplicaManager.shouldLeaderThrottle`).
+        // Send no records to a throttled follower while the quota is exceeded. In-sync replicas are exempt, because
+        // acks=all waits for them (`ReplicaManager.shouldLeaderThrottle`).
         if partition.is_leader_throttled() && !partition.is_in_sync(follower) && node.throttles.leader.is_exceeded() {
             return Ok(data);
         }

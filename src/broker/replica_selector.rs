@@ -15,10 +15,10 @@ use crate::partition::Partition;
 
 /// Selects a replica in the consumer's rack.
 const BY_RACK: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
-/// Always selects the leader, which is also the default; KIP-392 gives it this name.
+/// KIP-392's name for the default selector, which always selects the leader.
 const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
 
-/// Rejects unknown selectors: no Java class can be loaded here.
+/// Rejects custom selectors, because this broker cannot load Java classes.
 ///
 /// # Errors
 /// `replica.selector.class` names an unsupported class.
@@ -43,7 +43,7 @@ pub struct ReplicaSelector<'a> {
 }
 
 impl Node {
-    /// The rack to serve a consumer from, given its `client.rack`; `None` if all consumers read from the leader.
+    /// The rack to serve a consumer from, given its `client.rack`; `None` if it must read from the leader.
     pub fn client_rack(&self, context: &Context, rack: &str) -> Option<Arc<ClientRack>> {
         let by_rack = self.config().replication.selector_class.as_deref() == Some(BY_RACK);
         let may_select = !rack.is_empty() && context.reads_from_followers();

@@ -64,7 +64,7 @@ pub(crate) fn quorum(of: &Running) -> &Quorum {
     }
 }
 
-/// Submits an event to the controller, and waits until its broker has applied the decision.
+/// Submits an event to a node's controller, and waits until the same node's broker has applied the decision.
 async fn decide(of: &Running, event: Event) -> Reply {
     let reply = quorum(of).submit(event).await.unwrap();
     until_metadata_applied(of).await;
@@ -210,7 +210,7 @@ pub(crate) async fn until(what: &str, is_so: impl Fn() -> bool) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_fetches_records_and_acks_all_waits_for_it() {
     let pair = Pair::start("2").await;
-    assert_eq!(pair.produce(-1, 100).await, (ErrorCode::RequestTimedOut, 0), "the follower does not fetch yet");
+    assert_eq!(pair.produce(-1, 100).await, (ErrorCode::RequestTimedOut, 0), "acks=all should wait for the follower");
     assert_eq!(pair.produce(1, 100).await, (ErrorCode::None, 1), "acks=1 should not wait for the follower");
     assert_eq!(pair.replica(&pair.leader).log().high_watermark(), Offset(0));
     pair.publish_to_follower().await;
@@ -258,8 +258,8 @@ async fn records_that_a_new_leader_lacks_are_truncated() {
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
     let follower = pair.replica(&pair.follower);
     node(&pair.follower).fetchers.stop().await;
-    // The follower has a record that was never committed. Then the leader is elected again, and writes another record
-    // at this offset.
+    // Give the follower a record that the leader lacks. Then re-elect the leader, and produce a different record
+    // at the same offset.
     let mut batch = BatchBuilder::new(BatchSettings::default());
     batch.append(None, Some(b"only the follower has this"), &[], Timestamp(1));
     let mut bytes = batch.build().unwrap().to_vec();

@@ -26,7 +26,7 @@ impl Throttles {
         Self { leader: of_replication(), follower: of_replication(), alter_log_dirs }
     }
 
-    /// Applies the dynamic rates: the configuration of this broker, else the cluster-wide default.
+    /// Applies the dynamically configured limits. A value for this broker overrides the cluster-wide default.
     pub fn apply_config(&self, config: &NodeConfig) {
         let layers = config.layers();
         let bound = |key: &str| {
@@ -39,7 +39,7 @@ impl Throttles {
     }
 }
 
-/// A rate with a limit, measured by [`host::clock::uptime`].
+/// A byte rate with a limit. Its clock is [`host::clock::uptime`].
 pub struct Rate(Mutex<Throttle>);
 
 impl Rate {

@@ -27,7 +27,8 @@ impl TopicSettings {
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
         let own = settings(image, &ConfigResource::topic(topic));
         let config = TopicConfig::new(node, &own).or_else(|error| {
-            // Ottla's controller rejects invalid values, but a newer Kafka controller may have accepted them.
+            // Fall back to the defaults. Ottla's controller rejects invalid values, but a newer Kafka controller may
+            // accept values that this broker does not understand.
             tracing::warn!(topic, %error, "the topic's configuration is invalid; the broker's defaults apply");
             TopicConfig::new(node, &Settings::new())
         });

@@ -33,7 +33,7 @@ pub struct TransactionCoordinators {
 pub type PendingTransactionReply = Result<PendingReply<Transactions>, ErrorCode>;
 
 impl TransactionCoordinators {
-    /// Creates the registry. Coordinators start when this broker leads partitions of `__transaction_state`.
+    /// Creates an empty set of coordinators. They start when this broker leads partitions of `__transaction_state`.
     pub fn new(config: &NodeConfig, node: Weak<Node>) -> Self {
         let runtime = RuntimeConfig {
             compression: Compression::None,
@@ -49,7 +49,7 @@ impl TransactionCoordinators {
     pub fn on_metadata(&self, node: &Node, image: &Image) {
         let now = settings(&node.config(), image);
         let has_changed = std::mem::replace(&mut *self.settings.lock(), now.clone()) != now;
-        // A coordinator that is loading now gets the latest settings once it finishes loading.
+        // The settings may change while a coordinator loads, so read them only once it has finished loading.
         let latest = self.settings.clone();
         self.shards.on_metadata(node, image, move || vec![Event::Settings(latest.lock().clone())]);
         if has_changed {

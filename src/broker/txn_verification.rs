@@ -58,7 +58,7 @@ impl Node {
                 Ok(errors) => errors.get(&unverified.0.id).copied(),
             };
             match error {
-                // Get a new verification guard: the previous transaction's marker may have invalidated the first one
+                // Get a new verification guard: the previous transaction's marker may have invalidated the old guard
                 // meanwhile. The marker cannot belong to this transaction, which has a newer epoch.
                 None if adds_partitions => *result = start(unverified),
                 None => {}

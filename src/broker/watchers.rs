@@ -44,7 +44,7 @@ impl Watchers {
         Self::wake_each(&[self]);
     }
 
-    /// Wakes all waiters of several lists. Every append calls this, so empty lists are skipped without locking.
+    /// Wakes all waiters of several lists. Every log append calls this, so empty lists are skipped without locking.
     pub fn wake_each(lists: &[&Self]) {
         fence(Ordering::SeqCst);
         lists.iter().filter(|list| list.has_parked.load(Ordering::Relaxed)).for_each(|list| list.notify());

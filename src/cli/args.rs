@@ -62,7 +62,7 @@ pub struct Serve {
     /// A `server.properties` of Apache Kafka.
     #[arg(long, short, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Overrides a key of the file, as `key=value`; may be repeated.
+    /// Overrides a key of the configuration file, as `key=value`; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub overrides: Vec<String>,
     /// Serves metrics and health checks over HTTP on this address (127.0.0.1:9404 if none is given).

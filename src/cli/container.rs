@@ -25,7 +25,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     let [temporary, volume] = LOG_DIRS;
     let log_dir = if host::fs::exists(temporary) { temporary } else { volume };
     let invalid = |error: config::ConfigError| Failure::InvalidUsage(anyhow!(error.plain()));
-    // A variable that is not UTF-8 cannot be a setting.
+    // Skip variables that are not UTF-8: they cannot be settings.
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let settings = config::container_settings(variables, &config::decode_properties(&mounted), log_dir);
@@ -43,7 +43,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     let cluster_id = cluster_id.as_deref().unwrap_or(CLUSTER_ID);
     match broker::format(&config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {
         Ok(messages) => messages.iter().for_each(|message| tracing::info!("{message}")),
-        // Kafka's image keeps the cluster id of already formatted directories, regardless of CLUSTER_ID.
+        // As in Kafka's image, directories that are already formatted keep their cluster id, so only warn.
         Err(error) if matches!(error.downcast_ref(), Some(FormatError::OtherCluster { .. })) => {
             tracing::warn!("CLUSTER_ID has no effect: {error}");
         }

@@ -9,7 +9,7 @@ use security::jaas::{self, LoginModule};
 /// The JVM option that names the JAAS file.
 const OPTION: &str = "-Djava.security.auth.login.config=";
 
-/// Adds the login modules of the file, if `KAFKA_OPTS` names one.
+/// If `KAFKA_OPTS` names a JAAS file, adds the file's login modules to `settings`.
 ///
 /// # Errors
 /// The file cannot be read, or is invalid.

@@ -41,7 +41,7 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
                         .with_changes(Arc::new(move || history.latest()));
                     node.serve_console(Arc::new(console));
                 }
-                Err(reason) => tracing::warn!("there is no console: {reason}"),
+                Err(reason) => tracing::warn!("the console cannot be started: {reason}"),
             }
         }
         announce(&node, started.elapsed_ms());
@@ -64,7 +64,7 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
         }
     });
     if outcome.is_err() {
-        // A call to a failed disk may never return, and must not delay the exit.
+        // Exit without waiting for blocking tasks: I/O on a failed disk may never return.
         runtime.shutdown_background();
     }
     outcome

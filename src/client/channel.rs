@@ -67,7 +67,8 @@ impl ChannelBuilder {
 }
 
 impl ReadHalf {
-    /// Waits for bytes and reads as many as fit into the buffer's free space; 0 is the end of the stream. Cancel-safe.
+    /// Waits for bytes and reads as many as fit into the buffer's free space. Returns the number of bytes read, or 0 at
+    /// the end of the stream. Cancel-safe.
     pub(crate) async fn read(&mut self, buffer: &mut (impl BufMut + Send)) -> io::Result<usize> {
         match self {
             Self::Plaintext(half) => half.read(buffer).await,

@@ -133,7 +133,7 @@ impl Connection {
         if self.is_broken {
             return Err(io::Error::new(io::ErrorKind::BrokenPipe, "an earlier request has failed"));
         }
-        // Remains set if the caller cancels before the whole frame has been written.
+        // Mark the connection as broken until the whole frame is written, in case the caller cancels partway.
         self.is_broken = true;
         if let Some((login, at)) = self.reauthentication.as_mut().filter(|(_, at)| monotonic() >= *at)
             && self.expected == 0

@@ -51,7 +51,7 @@ pub async fn connect(
     Ok((requests, responses))
 }
 
-/// Like [`connect`], but also returns the time to re-authenticate or replace the connection; `None` if the session
+/// Like [`connect`], but also returns when to re-authenticate or replace the connection; `None` if the session
 /// never expires (KIP-368).
 ///
 /// # Errors

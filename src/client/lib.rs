@@ -5,8 +5,8 @@
 //!   the newest version that every Apache Kafka 4.x supports, without an extra round trip. For other peers, call
 //!   [`Connection::negotiate`] first: requests are then sent in the newest version that both sides support.
 //! - A [`ChannelBuilder`] encrypts each new connection and logs in, as the listener of the other node demands.
-//! - [`connect`] returns the two halves of a connection, so that requests can be sent before earlier responses have
-//!   arrived.
+//! - [`connect`] returns the sending and receiving halves of a connection, so that requests can be sent before earlier
+//!   responses have arrived.
 
 mod authentication;
 mod channel;

@@ -44,7 +44,7 @@ struct IdleConnection {
 }
 
 impl Pool {
-    /// Makes an empty pool. `client_id` is sent in the request headers; `channel` makes each connection.
+    /// Makes an empty pool. `client_id` is sent in the request headers; `channel` sets up each connection.
     pub fn new(client_id: String, channel: ChannelBuilder) -> Self {
         Self { client_id, channel, idle: Mutex::default() }
     }
@@ -69,7 +69,7 @@ impl Pool {
         if response.is_ok() {
             self.put_back(to, connection);
         } else {
-            // The other connections to this node are likely broken too.
+            // Close the idle connections to this node, since they are probably broken too.
             self.idle.lock().retain(|idle| idle.address.node != to.node);
         }
         response

@@ -58,7 +58,7 @@ impl TokenLogin {
         if let Some((token, _)) = self.cached() {
             return Ok(token);
         }
-        // The task continues if the caller times out, so that the next attempt finds the token.
+        // Refresh in a separate task: it continues if the caller times out, so the next attempt finds the token.
         host::task::spawn(Arc::clone(self).refresh(guard)).await.map_err(io::Error::other)?
     }
 

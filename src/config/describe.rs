@@ -174,7 +174,7 @@ fn entry(key: &'static Key, value: Option<String>, source: ConfigSource, synonym
     }
 }
 
-/// Describes the keys of a scope, in the order of Kafka's hash map. Internal keys come first, and only if they are set.
+/// Describes the keys of a scope, in the order of Kafka's hash map. Internal keys come first, or are omitted if unset.
 fn listed(
     scope: Scope,
     resolved: &Resolved,
@@ -277,8 +277,8 @@ fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
     let documented = |name: &str| keys(Scope::Broker).any(|key| key.name == name && !key.internal);
     let mut extra: Vec<(&str, Option<String>)> =
         raw.iter().filter(|(name, _)| !documented(name)).map(|(n, v)| (n.as_str(), Some(v.clone()))).collect();
-    // Kafka merges the settings in a Scala map and copies that into a Java map, so names in the same Java bucket keep
-    // their Scala order.
+    // Sort twice to reproduce Kafka's order. Kafka merges the settings in a Scala map and copies that into a Java map,
+    // so names in the same Java bucket keep their Scala order.
     order::scala_map(&mut extra, raw.len(), |(name, _)| name);
     order::java_map_copied(&mut extra, raw.len(), |(name, _)| name);
     let mut known: Vec<(&str, Option<String>)> = keys(Scope::Broker)

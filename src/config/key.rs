@@ -91,7 +91,7 @@ pub enum Update {
     PerBroker,
     /// Changeable for one broker, or for all brokers as a default.
     ClusterWide,
-    /// The key of a topic, group or subscription, which can always be changed.
+    /// Changeable at any time: the key belongs to a topic, a group or a client metrics subscription.
     Resource,
 }
 
@@ -108,7 +108,7 @@ pub enum Scope {
     ClientMetrics,
 }
 
-/// A configuration key, one row of the table (`ConfigDef.ConfigKey`).
+/// A configuration key: one row of a table declared with `keys!` (`ConfigDef.ConfigKey`).
 #[derive(Debug)]
 pub struct Key {
     /// The name of the key.

@@ -188,7 +188,7 @@ impl Resolved {
         self.of_listeners.get(&format!("listener.name.{}.{key}", listener.to_lowercase()))
     }
 
-    /// Returns the value as a Rust type. The types in the table and in `sections.rs` agree, which a test ensures.
+    /// Returns the value as a Rust type. A test ensures that `sections.rs` asks for each key's declared type.
     pub(crate) fn get<T: FromValue>(&self, name: &'static str) -> Result<T, ConfigError> {
         T::from_value(self.value(name)).ok_or(ConfigError::Missing { key: name })
     }

@@ -7,7 +7,7 @@
 //! - [`lint()`] reports unknown, invalid, deprecated and ineffective settings in a file.
 //! - In a container, [`container_settings`] takes the settings from environment variables instead.
 //! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
-//!   [`resolve_dynamic`] replaces their variables beforehand.
+//!   [`resolve_dynamic`] replaces the variables in those configs beforehand.
 //! - [`TopicConfig::new`] returns the effective configuration of a topic.
 //! - [`describe()`] returns the content of DescribeConfigs responses. The `validate_*` functions accept or reject
 //!   changes of dynamic configs.

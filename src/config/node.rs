@@ -86,7 +86,7 @@ pub struct NodeConfig {
     pub groups: GroupCoordinatorConfig,
     /// Producers and transactions.
     pub transactions: TransactionsConfig,
-    /// Broker registration and heartbeats, the metadata log.
+    /// Broker registration, heartbeats and the metadata log.
     pub kraft: KraftConfig,
     /// The controller quorum.
     pub quorum: ControllerQuorumConfig,
@@ -142,7 +142,7 @@ impl NodeConfig {
         let own = broker.iter().map(|(name, value)| Dynamic { name, value, per_broker: true });
         let all: Vec<_> = defaults.chain(own).collect();
         let rejected = add_consistent(&mut layers, &all);
-        // A value may have been rejected only because it depends on one that was added later.
+        // Retry the rejected values once: some may depend on a value that was added after them.
         ignored.extend(add_consistent(&mut layers, &rejected).iter().map(|it| it.name.to_owned()));
         Ok((Self::from_layers(layers, true)?, ignored))
     }

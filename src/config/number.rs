@@ -22,7 +22,7 @@ pub fn java_double(n: f64) -> String {
     }
 }
 
-/// Formats the bound of a validator: integers have no decimal point.
+/// Formats the minimum or maximum of a config's valid range. Integers get no decimal point.
 pub fn plain(n: f64) -> String {
     if n.fract() == 0.0 { format!("{n:.0}") } else { java_double(n) }
 }

@@ -14,8 +14,8 @@ fn sort_by_bucket<T>(items: &mut [T], buckets: usize, name: impl Fn(&T) -> &str)
     items.sort_by_key(|item| hash(name(item)) & mask);
 }
 
-/// Sorts items in the order of a `java.util.HashMap` that was filled one by one. Such a map doubles its buckets when it
-/// is more than three quarters full.
+/// Sorts items in the order of a `java.util.HashMap` that was filled one entry at a time. Such a map doubles its
+/// buckets when it is more than three quarters full.
 pub(crate) fn java_map_filled<T>(items: &mut [T], total: usize, name: impl Fn(&T) -> &str) {
     let mut buckets = 16;
     while total * 4 > buckets * 3 {

@@ -1,4 +1,4 @@
-//! The settings of a node without a configuration file, on a machine and in a container.
+//! The settings of a node without a configuration file, both inside and outside a container.
 
 use crate::Settings;
 

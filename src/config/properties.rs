@@ -62,7 +62,7 @@ fn unescape(text: &str) -> Result<String, ConfigError> {
     if !text.contains('\\') {
         return Ok(text.to_owned());
     }
-    // UTF-16, because `\u` escapes the two halves of a surrogate pair separately.
+    // Collect UTF-16 code units, because `\u` escapes the two halves of a surrogate pair separately.
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
@@ -92,7 +92,7 @@ fn push(units: &mut Vec<u16>, c: char) {
     units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
 }
 
-/// Parses a `key=value` override of the command line (`--override`).
+/// Parses a `key=value` override from the command line (`--override`).
 ///
 /// # Errors
 /// [`ConfigError::Override`] if the `=` or the key is missing.

@@ -27,11 +27,11 @@ pub trait Environment {
 
 /// A provider declared in `config.providers`.
 enum Provider {
-    /// `EnvVarConfigProvider`, with the pattern of accessible variables (`allowlist.pattern`).
+    /// `EnvVarConfigProvider`: reads environment variables. Holds the pattern of allowed names (`allowlist.pattern`).
     Env(Option<Regex>),
-    /// `FileConfigProvider`: keys of properties files, with the accessible folders (`allowed.paths`).
+    /// `FileConfigProvider`: reads a key from a properties file. Holds the allowed directories (`allowed.paths`).
     File(Vec<String>),
-    /// `DirectoryConfigProvider`: files whose whole text is the value, with the accessible folders (`allowed.paths`).
+    /// `DirectoryConfigProvider`: reads a whole file as the value. Holds the allowed directories (`allowed.paths`).
     Directory(Vec<String>),
 }
 
@@ -56,7 +56,7 @@ pub fn resolve_providers(settings: &mut Settings, environment: &dyn Environment)
 /// Only sensitive keys may contain variables. The values of other keys appear in responses and error messages, so
 /// variables in them would let a client read the broker's files and environment.
 pub fn resolve_dynamic(node: &NodeConfig, settings: &mut Settings, environment: &dyn Environment) -> Vec<ConfigError> {
-    // The declarations were validated when the file was read.
+    // Ignore errors here: the provider declarations were validated when `server.properties` was read.
     let providers = providers(&node.layers.file).unwrap_or_default();
     let mut errors = Vec::new();
     settings.retain(|name, value| {
@@ -113,7 +113,7 @@ fn resolve(
         let Some((variable, after_variable)) = after.split_once('}') else { break };
         resolved.push_str(before);
         match variable.split_once(':') {
-            // A `${...}` without a provider name is plain text, such as part of a regular expression.
+            // Leave a `${...}` without a provider name unchanged: it may be part of a regular expression.
             None => resolved.push_str(&format!("${{{variable}}}")),
             Some((name, of)) => {
                 let provider = providers.get(name).ok_or(format!("{PROVIDERS} has no provider {name:?}"))?;
@@ -126,7 +126,7 @@ fn resolve(
 }
 
 impl Provider {
-    /// Returns the value of `key` or `path:key`.
+    /// Looks up the variable `of`, which has the form `key` or `path:key`.
     fn value(&self, of: &str, environment: &dyn Environment) -> Result<String, String> {
         let (path, key) = of.split_once(':').unwrap_or(("", of));
         match self {
@@ -153,7 +153,7 @@ impl Provider {
     }
 }
 
-/// Rejects paths outside of the allowed folders. An empty list allows all (`AllowedPaths`).
+/// Rejects paths outside the allowed directories. An empty list allows every path (`AllowedPaths`).
 fn check(path: &str, allowed: &[String]) -> Result<(), String> {
     let leaves = path.split('/').any(|part| part == "..");
     let lies_in = |folder: &String| {

@@ -24,8 +24,8 @@ pub(crate) fn check(node: &NodeConfig) -> Result<(), ConfigError> {
     r.raw.iter().try_for_each(|(name, value)| check_class(name, value))
 }
 
-/// Rejects Java classes that restrict what clients may do. They cannot be loaded, and ignoring them would silently lift
-/// the restrictions.
+/// Rejects Java plugin classes that restrict what clients may do. Such classes cannot be loaded, and ignoring them
+/// would silently lift the restrictions.
 pub(crate) fn check_class(name: &str, value: &str) -> Result<(), ConfigError> {
     const KEYS: [&str; 3] =
         ["create.topic.policy.class.name", "alter.config.policy.class.name", "principal.builder.class"];
@@ -146,7 +146,8 @@ fn logs(node: &NodeConfig, r: &Resolved) -> Result<(), ConfigError> {
     require(i64::from(wait) <= node.replication.lag_time_max_ms, || {
         "replica.fetch.wait.max.ms should always be less than or equal to replica.lag.time.max.ms to prevent frequent changes in ISR".into()
     })?;
-    // The broker's values must form a valid topic configuration, or every topic without overrides would fail.
+    // Check that the broker's defaults form a valid topic configuration. Otherwise every topic without overrides would
+    // fail.
     TopicConfig::new(node, &crate::Settings::new()).map(drop)
 }
 

@@ -189,7 +189,7 @@ sections! {
 }
 
 sections! {
-    /// The effective values of a topic's keys.
+    /// The effective values of a topic's configuration keys.
     TopicValues {
         segment_bytes: i32 = "segment.bytes",
         internal_segment_bytes: Option<i32> = "internal.segment.bytes",

@@ -6,7 +6,8 @@ use crate::{Key, Scope, key};
 const MINUTE: i64 = 60_000;
 const HOUR: i64 = 60 * MINUTE;
 
-/// Topic keys with their broker keys by priority. The factor converts from the broker key's unit to the topic key's.
+/// Each topic key with its broker keys, highest priority first. The factor converts from the broker key's unit to the
+/// topic key's.
 static TOPIC: &[(&str, &[(&str, i64)])] = &[
     ("segment.bytes", &[("log.segment.bytes", 1)]),
     ("segment.ms", &[("log.roll.ms", 1), ("log.roll.hours", HOUR)]),

@@ -30,8 +30,8 @@ mod topic;
 mod transactions;
 mod txn_verification;
 
-/// The broker keys. Kafka's order of declaration determines the order in DescribeConfigs among names in the same hash
-/// bucket.
+/// The broker keys. Keep them in Kafka's order of declaration: DescribeConfigs lists keys in the order of a Java hash
+/// map, where the order of declaration decides among names in the same bucket.
 static BROKER: &[&[Key]] = &[
     remote_storage::ROWS,
     server::ROWS,

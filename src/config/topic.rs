@@ -84,6 +84,6 @@ fn broker_default(node: &NodeConfig, topic_key: &str) -> Option<String> {
         Some(n) => n.saturating_mul(factor).to_string(),
         None => value.to_string(),
     };
-    // Any negative retention time means unlimited, which is -1.
+    // Any negative retention time means unlimited, so normalize it to -1.
     Some(if topic_key == "retention.ms" && value.starts_with('-') { "-1".to_owned() } else { value })
 }

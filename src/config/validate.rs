@@ -1,4 +1,4 @@
-//! Validation of changes to dynamic configs, with the errors of Kafka's controllers and brokers.
+//! Validation of changes to dynamic configs, with the same errors as Kafka's controllers and brokers.
 
 mod broker;
 mod client_metrics;

@@ -23,7 +23,7 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// Reads a schema in JSON.
+    /// Parses a schema from its JSON text.
     ///
     /// # Errors
     /// The text is not valid JSON.
@@ -146,7 +146,7 @@ impl<'a> Reader<'a> {
             if count == 0 {
                 return Some(());
             }
-            // A negative count is followed by the size of the block.
+            // A negative count is followed by the block's size in bytes. Skip that size, which is not needed.
             if count < 0 {
                 self.long()?;
             }

@@ -8,7 +8,7 @@ use web::Request;
 use crate::layout::{self, Column, link};
 use crate::{Clients, Failure};
 
-/// The metrics shown in the client list, by name suffix. If several series match, the maximum is shown.
+/// The metrics in the client list: column title and name suffix. If several series match, the maximum is shown.
 const SHOWN: [(&str, &str); 3] = [
     ("Latency in ms", "_request_latency_avg"),
     ("Errors per second", "_record_error_rate"),

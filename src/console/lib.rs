@@ -129,7 +129,7 @@ impl Console {
             return Some(Page::text(StatusCode::SERVICE_UNAVAILABLE, "too many pages are loading: try again later"));
         };
         let page = match self.connect(request.credentials.as_ref()).await {
-            // Rendering can be CPU-bound: a search decompresses and compares many records.
+            // Render as CPU-bound work, so that other tasks are not blocked: a search decompresses many records.
             Ok(cluster) => host::task::cpu_bound(self.make(request, cluster)).await?,
             Err(error) => Err(error.into()),
         };

@@ -38,7 +38,7 @@ fn message(bytes: &[u8], depth: usize) -> Option<Value> {
         };
         match fields.entry(number.to_string()).or_insert(Value::Null) {
             first @ Value::Null => *first = value,
-            // A repeated field.
+            // The field is repeated, so collect its values in an array.
             Value::Array(values) => values.push(value),
             single => *single = Value::Array(vec![single.take(), value]),
         }

@@ -1,4 +1,4 @@
-//! The records of a topic.
+//! Console pages that search the records of a topic and show a single record.
 
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use crate::changes::{self, Changes};
 use crate::layout::{self, Column, link};
 use crate::{Failure, changes::VisibleChange};
 
-/// The number of changes on the page.
+/// The maximum number of entries under "Latest changes".
 const LATEST: usize = 20;
 
 pub async fn page(request: &Request, mut cluster: Cluster, changes: Option<&Changes>) -> Result<Markup, Failure> {

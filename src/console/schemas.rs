@@ -11,7 +11,7 @@ use crate::avro;
 
 /// The maximum number of cached schemas.
 const MAX_SCHEMAS: usize = 1_000;
-/// The maximum number of schemas fetched for one page.
+/// The maximum number of schemas fetched for one page of the console.
 const MAX_FETCHES: usize = 10;
 /// The timeout for fetching all schemas of one page.
 const TIMEOUT: Duration = Duration::from_secs(3);

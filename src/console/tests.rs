@@ -83,7 +83,7 @@ async fn write_batch(cluster: &mut Cluster, topic: &'static str, records: &[(&st
         .with_timeout_ms(10_000)
         .with_topic_data(vec![data]);
     let started = host::clock::monotonic();
-    // The broker learns of the topic a moment later than the controller.
+    // Retry, because the broker learns of the topic a moment after the controller has created it.
     while cluster.call(&request).await.unwrap().responses[0].partition_responses[0].error_code != 0 {
         assert!(started.elapsed_ms() < 10_000);
         host::task::sleep(std::time::Duration::from_millis(10)).await;
@@ -191,7 +191,7 @@ async fn a_live_transaction_with_a_hidden_id_is_not_shown_as_hanging() {
     let (_dir, running, console) = start(&settings).await;
     let mut cluster = console.connect(None).await.ok().unwrap();
     begin_transaction(&mut cluster).await;
-    // An ACL for one user hides the transactional id from all others.
+    // Hide the transactional id from the console: once it has an ACL for bob, all other users are denied.
     let fields = [("principal", "User:bob"), ("operation", "Describe"), ("resource", "transactional-id:payments")];
     assert!(send(&console, "/allow", &fields).await.contains("added"));
     let started = host::clock::monotonic();

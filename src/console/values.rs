@@ -1,4 +1,4 @@
-//! Keys and values as text.
+//! Renders record keys and values as text.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const SHOWN_CHARACTERS: usize = 400;
 /// The size of the schema registry prefix: a zero magic byte and the schema id.
 const SCHEMA_PREFIX_BYTES: usize = 5;
 
-/// The schemas of the values on a page.
+/// The schemas of the values on a page, by schema id.
 pub type Schemas = BTreeMap<i32, Arc<Schema>>;
 
 /// Splits a value into schema id and payload; `None` if it has no schema registry prefix.
@@ -48,7 +48,8 @@ pub fn short(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
         let text: String = value.to_string().chars().take(SHOWN_CHARACTERS).collect();
         return html! { span.quiet { "schema " (id) } " " (text) };
     }
-    // The record search keeps only the first bytes of a long field, so `bytes` may end inside a UTF-8 character.
+    // The record search keeps only the first bytes of a long field, so `bytes` may end inside a UTF-8 character. Drop
+    // that incomplete character.
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => Some(text),
         Err(error) if error.error_len().is_none() => std::str::from_utf8(&bytes[..error.valid_up_to()]).ok(),

@@ -90,8 +90,8 @@ impl Controller {
         let leads = || image.topics().flat_map(|topic| topic.partitions.values()).any(|it| it.leader == request.broker);
         match now {
             BrokerState::Fenced if request.want_shut_down => BrokerState::ShutdownNow,
-            // This heartbeat was sent before the shutdown request, but arrived after it. An incarnation that is
-            // shutting down is never unfenced again.
+            // Stay fenced: a broker that has begun a controlled shutdown must register again to be unfenced. This
+            // heartbeat was sent before the shutdown request, but arrived after it.
             BrokerState::Fenced if image.brokers.get(&request.broker).is_some_and(|it| it.in_controlled_shutdown) => {
                 now
             }

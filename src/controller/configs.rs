@@ -106,8 +106,8 @@ impl Controller {
             }
             records.push(record);
         }
-        // In Kafka, a broker validates broker configs before it forwards the request. To match that, the broker's
-        // errors come before the controller's.
+        // In Kafka, a broker validates broker configs before it forwards the request. To return the same error, run
+        // `validate` before `check_record` for a broker resource, and after it for the others.
         let broker_first = resource.kind == ResourceType::BROKER;
         if broker_first {
             self.validate(image, resource, &current, &wanted)?;
@@ -198,7 +198,7 @@ fn apply_operation(
         ConfigOperation::Append(value) => (value, true),
         ConfigOperation::Subtract(value) => (value, false),
     };
-    // Kafka supports APPEND and SUBTRACT for topics and brokers only, though client metrics subscriptions have
+    // As in Kafka, allow APPEND and SUBTRACT only for topics and brokers, though client metrics subscriptions have
     // lists too.
     let with_lists = |scope: &Scope| matches!(scope, Scope::Topic | Scope::Broker);
     let scope = scope(resource.kind).filter(with_lists).filter(|scope| config::is_list(*scope, key));

@@ -53,8 +53,8 @@ impl EffectiveConfig {
     }
 }
 
-/// The topic configs that elections depend on. Resolving just these two keys keeps it cheap to elect leaders for
-/// thousands of topics at once.
+/// The defaults of the two topic configs that elections depend on. Resolving only these keeps it cheap to elect leaders
+/// for thousands of topics at once.
 #[derive(Clone, Copy)]
 pub(crate) struct ElectionDefaults {
     min_isr: i32,

@@ -1,4 +1,4 @@
-//! Eligible leader replicas (KIP-966) after a change of `min.insync.replicas`.
+//! Updates the eligible leader replicas (ELRs, KIP-966) after a change of `min.insync.replicas`.
 //!
 //! A replica stays eligible as long as no record can be committed without it: the partition has no leader, or its ISR is
 //! smaller than `min.insync.replicas`. This differs from Kafka, which clears the ELRs whenever that config changes, so
@@ -28,7 +28,7 @@ impl Controller {
             if change.resource_type == ResourceType::TOPIC.0 {
                 match after.topic(&change.resource_name) {
                     Some(topic) => all.extend(outdated_in_topic(&after, topic, &defaults)),
-                    // The topic is not in the image yet: this request creates it.
+                    // This request creates the topic, so it is not in the image yet and has no ELR to keep.
                     None => all.push(clear(&change.resource_name)),
                 }
             } else if after.topics().all(|topic| kept(&after, topic, &defaults).next().is_none()) {

@@ -14,7 +14,7 @@ use crate::{BrokerUnreachable, ChangeDelegationToken, CreateDelegationToken};
 pub use client_quotas::*;
 pub use partitions::*;
 
-/// An event. It carries all random values that the decision needs, such as topic ids and seeds for replica placement.
+/// An event. It carries all random values needed to process it, such as topic ids and seeds for replica placement.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// Writes the first records of a new cluster, and aborts any metadata transaction that was left open.
@@ -211,7 +211,7 @@ pub struct RegisterBroker {
     pub rack: Option<String>,
     /// The log directories.
     pub log_dirs: Vec<Uuid>,
-    /// The broker epoch before a clean shutdown; -1 after an unclean one (KIP-966).
+    /// The broker's previous epoch if it shut down cleanly, otherwise -1 (KIP-966).
     pub previous_epoch: BrokerEpoch,
 }
 
@@ -237,7 +237,7 @@ pub struct BrokerHeartbeat {
 /// An UpdateFeatures request. All updates are applied, or none.
 #[derive(Clone, Debug, PartialEq)]
 pub struct UpdateFeatures {
-    /// The updates. For a repeated feature the last one counts.
+    /// The updates. If a feature is listed more than once, its last update wins.
     pub updates: Vec<FeatureUpdate>,
     /// Only validate: write no records.
     pub validate_only: bool,

@@ -18,7 +18,7 @@ impl Controller {
         let last: BTreeMap<&str, usize> =
             request.updates.iter().enumerate().map(|(at, update)| (update.name.as_str(), at)).collect();
         for (at, update) in request.updates.iter().enumerate() {
-            // Only the last update of a feature counts (`QuorumController.updateFeatures`).
+            // Skip all but the last update of each feature (`QuorumController.updateFeatures`).
             if last.get(update.name.as_str()) != Some(&at) {
                 continue;
             }
@@ -161,7 +161,7 @@ impl Controller {
     }
 }
 
-/// Returns the metadata version after the request.
+/// Returns the metadata version that the cluster will have once the request is applied.
 fn metadata_version(image: &Image, request: &UpdateFeatures) -> MetadataVersion {
     let update = request.updates.iter().rev().find(|update| update.name == MetadataVersion::FEATURE);
     MetadataVersion(update.map_or(image.feature(MetadataVersion::FEATURE), |update| update.level))

@@ -46,7 +46,8 @@ impl Controller {
         let mut partition = partition.clone();
         let Some(change) = change else { return Ok(partition) };
         partition.apply(&change);
-        // The change may have completed a reassignment that moves the leadership to another replica.
+        // The change may have completed a reassignment that moves the leadership to another replica. In that case,
+        // write the record but respond with NEW_LEADER_ELECTED.
         let other_leader = change.leader != SAME_LEADER && change.leader != broker;
         records.push(change.into());
         if other_leader { reject(ErrorCode::NewLeaderElected) } else { Ok(partition) }

@@ -11,8 +11,8 @@
 //!    image. Heartbeats and sessions are soft state and must not survive a change of the active controller.
 //! 2. Submit [`Event::Bootstrap`] first. It writes the records of a new cluster, or aborts a transaction that an
 //!    earlier controller left open.
-//! 3. Submit [`Event::Tick`] at once, and again after the `next_tick_ms` of [`Reply::Tick`]. Submit heartbeats through
-//!    the same queue, so that sessions do not age while heartbeats cannot be processed.
+//! 3. Submit [`Event::Tick`] at once, and again after the `next_tick_ms` of [`Reply::Tick`]. Put ticks and heartbeats
+//!    in one queue, so that broker sessions do not age while heartbeats cannot be processed.
 //! 4. Submit [`Event::BrokerUnreachable`] while this node's own connections to a broker show that the broker's process
 //!    has ended.
 //! 5. Submit all other requests as they arrive. Each one gets exactly one [`Effect::Reply`] with its [`Token`].

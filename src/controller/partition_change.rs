@@ -22,7 +22,7 @@ pub(crate) const SAME_LEADER: NodeId = NodeId(-2);
 pub(crate) enum BrokerChange {
     /// The broker is being fenced, is shutting down, or has lost a log directory: it leaves the ISR.
     Removed(NodeId),
-    /// The broker is being unfenced by the same decision: it counts as active.
+    /// The broker is being unfenced together with this change: it already counts as active.
     Added(NodeId),
     /// The broker restarted after an unclean shutdown and may lack its last writes: it leaves the ISR and the eligible
     /// leader replicas.
@@ -115,7 +115,8 @@ impl<'a> PartitionChange<'a> {
             if elr.contains(&elected.leader) {
                 self.isr = vec![elected.leader];
                 elr.retain(|id| *id != elected.leader);
-                // min.insync.replicas may have been lowered while there was no leader.
+                // Clear the ELR if the new leader alone satisfies min.insync.replicas, which may have been lowered
+                // while there was no leader.
                 if self.isr.len() >= self.min_isr {
                     elr.clear();
                 }

@@ -1,4 +1,4 @@
-//! The quota for created and deleted partitions (`controller_mutation_rate`, `ControllerMutationQuotaManager`,
+//! The quota on partition creations and deletions (`controller_mutation_rate`, `ControllerMutationQuotaManager`,
 //! KIP-599).
 
 use config::NodeConfig;
@@ -81,7 +81,7 @@ fn quota_of(image: &Image, user: EntityPart<'_>, client_id: EntityPart<'_>) -> O
     image.client_quotas.get(&parts.collect::<QuotaEntity>())?.get(CONTROLLER_MUTATION_RATE).copied()
 }
 
-/// Returns true if any client has a quota for created and deleted partitions.
+/// Returns true if any client has a `controller_mutation_rate` quota.
 pub fn has_partition_quotas(image: &Image) -> bool {
     image.client_quotas.values().any(|quotas| quotas.get(CONTROLLER_MUTATION_RATE).is_some())
 }

@@ -6,7 +6,7 @@ use model::{DirectoryId, ErrorCode, NodeId, Uuid};
 
 use crate::ApiError;
 
-/// A seeded random number generator (SplitMix64). The same event therefore always yields the same placement.
+/// A seeded random number generator (SplitMix64). The same seed always yields the same placement.
 pub(crate) struct Random(u64);
 
 impl Random {

@@ -66,7 +66,8 @@ impl Controller {
         let replicas = remaining(&partition.replicas);
         let mut isr = remaining(&partition.isr);
         if isr.is_empty() {
-            // Only replicas that are being added are in sync. Cancelling would lose the records that only they have.
+            // Only replicas that are being added are in sync. Cancelling would lose the records that only they have,
+            // so allow it only if unclean leader election is enabled.
             let Some(first) = replicas.first() else {
                 return Err(invalid("Invalid replica assignment: addingReplicas contains all replicas."));
             };

@@ -28,7 +28,8 @@ impl Controller {
         Decision::atomic(vec![record.into()], Reply::RegisterController(Ok(())))
     }
 
-    /// Registers a broker. The broker epoch of a new incarnation is the offset of the first record of this decision.
+    /// Registers a broker. The broker epoch of a new incarnation is the offset of the first record that its
+    /// registration writes.
     pub(crate) fn register_broker(&mut self, image: &Image, at: EventContext, request: RegisterBroker) -> Decision {
         self.sessions.advance(image, at.now);
         if let Err(error) = self.check_registration(image, &request) {
@@ -58,8 +59,8 @@ impl Controller {
         };
         self.sessions.register(id, epoch, at.next.plus(records.len() as i64));
         records.push(record.into());
-        // Not atomic, as partition changes may need several batches. The registration is last: if only some batches are
-        // committed, the broker registers again.
+        // Write the records non-atomically, because the partition changes may need several batches. The registration
+        // record comes last, so the broker has to register again if only some batches are committed.
         Decision::of(records, Reply::RegisterBroker(Ok(epoch)))
     }
 
@@ -95,12 +96,12 @@ impl Controller {
     /// Returns whether a new incarnation may register before the session of the previous one expires. Apache Kafka
     /// always makes a broker wait after a crash. Here two conditions replace the wait:
     ///
-    /// - The new incarnation has a log directory of the previous one, which only one process can lock. This alone is
+    /// - The new incarnation has a log directory of the previous one. Only one process can lock it, but that is
     ///   not enough, since a copy of the disk has the same directory id.
     /// - The previous process has ended, as far as is known ([`crate::sessions::BrokerSessions::has_ended`]).
     ///
-    /// The broker in the controller's own process is exempt from both conditions, since the two restart together. The
-    /// exemption ends once that broker has sent a heartbeat to this active controller.
+    /// The broker in the controller's own process is exempt from both conditions, since it restarts with the
+    /// controller. The exemption ends once that broker has sent a heartbeat to this active controller.
     fn replaces_ended_process(&self, existing: &RegisterBrokerRecord, request: &RegisterBroker) -> bool {
         let is_own = request.broker == self.config.node_id && !self.sessions.has_sent_heartbeat(request.broker);
         let has_its_disk = request.log_dirs.iter().any(|dir| existing.log_dirs.contains(dir));

@@ -31,7 +31,7 @@ pub enum Reply {
         /// True if the broker was fenced.
         fenced: bool,
     },
-    /// The broker is fenced or not registered.
+    /// The broker is now fenced, or was not registered.
     FenceBroker,
     /// The broker is unregistered.
     UnregisterBroker(Result<(), ApiError>),
@@ -59,14 +59,14 @@ pub enum Reply {
     AlterClientQuotas(Vec<(QuotaEntity, Result<(), ApiError>)>),
     /// The reply to an event that was subject to the controller mutation quota.
     Limited {
-        /// The reply.
+        /// The event's own reply.
         reply: Box<Reply>,
         /// The time in milliseconds for which the client is to be throttled.
         throttle_ms: i64,
     },
     /// The allocated block.
     AllocateProducerIds(Result<ProducerIdBlock, ApiError>),
-    /// The due periodic tasks have run.
+    /// The periodic tasks that were due have run.
     Tick {
         /// The maximum delay until the next tick, in milliseconds.
         next_tick_ms: i64,

@@ -24,7 +24,7 @@ const FIRST_HEARTBEAT_MS: i64 = 500;
 /// The sessions of brokers.
 pub(crate) struct BrokerSessions {
     timeout_ms: i64,
-    /// The wall clock at the latest event.
+    /// The wall-clock time of the latest call to [`BrokerSessions::advance`].
     wall: Option<Timestamp>,
     elapsed: Elapsed,
     brokers: BTreeMap<NodeId, BrokerSession>,

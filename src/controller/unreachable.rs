@@ -27,7 +27,7 @@ use crate::{Controller, Decision, Reply};
 
 /// The maximum time between the two kinds of evidence.
 const EVIDENCE_WINDOW_MS: i64 = 2_000;
-/// Heartbeats that arrive within this time after the evidence are ignored: the broker may have sent them before its
+/// Heartbeats that arrive this soon after conclusive evidence are ignored: the broker may have sent them before its
 /// process ended.
 const LATE_HEARTBEAT_MS: i64 = 500;
 

@@ -34,7 +34,7 @@ pub use service::ControllerService;
 /// The controller of this node. Handles requests if it is the active one, else responds with NOT_CONTROLLER.
 pub struct ControllerNode {
     me: Weak<Self>,
-    /// `None` on a node that is a broker only, and so never the active controller.
+    /// `None` on a broker-only node, which never becomes the active controller.
     quorum: Option<Arc<Quorum>>,
     /// The metadata that this node has applied.
     images: watch::Receiver<AppliedImage>,
@@ -89,7 +89,7 @@ impl ControllerNode {
         }
     }
 
-    /// Handles a request of the node's own broker. Returns `None` if there is no response.
+    /// Handles a request from the node's own broker. Returns `None` if there is no response.
     pub async fn handle_own<R: ClientRequest>(&self, request: R) -> Option<R::Response>
     where
         Self: Handle<R>,

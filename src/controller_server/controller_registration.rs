@@ -37,7 +37,7 @@ impl ControllerRegistration {
     /// Cancels the task and waits for it to exit.
     pub async fn stop(self) {
         self.abort();
-        // The error says only that the task was cancelled.
+        // Ignore the error, which says only that the task was cancelled.
         let _ = self.task.await;
     }
 }

@@ -149,7 +149,7 @@ impl Controllers {
         let mut images = self.images.clone();
         match images.wait_for(|applied| condition(&applied.image)).await.map(|applied| applied.clone()) {
             Ok(applied) => applied,
-            // The quorum has shut down.
+            // The quorum has shut down, so the condition can no longer become true: wait forever.
             Err(_) => std::future::pending().await,
         }
     }

@@ -57,7 +57,7 @@ async fn run(quorum: Arc<Quorum>, node_id: NodeId, mut stopped: oneshot::Receive
     probes.stop().await;
 }
 
-/// Sends ticks whenever this node is the active controller. Returns when the quorum has ended.
+/// Sends ticks whenever this node is the active controller. Returns once the quorum has failed or shut down.
 async fn tick_while_active(quorum: &Quorum) {
     let mut status = quorum.watch_status();
     loop {
@@ -71,7 +71,7 @@ async fn tick_while_active(quorum: &Quorum) {
 }
 
 /// Sends ticks through the same queue as heartbeats, so that no session times out while heartbeats cannot get through.
-/// Returns when the quorum has ended.
+/// Returns once the quorum has failed or shut down.
 async fn send_ticks(quorum: &Quorum) {
     loop {
         let pause = match quorum.submit(Event::Tick).await {

@@ -27,7 +27,7 @@ impl Groups {
             Request::SyncGroup(request) => self.has_many(state, &request.group),
             Request::LeaveGroup(request) => self.has_many(state, &request.group),
             Request::DescribeGroup(request) => self.has_many(state, &request.group),
-            // Even a short regular expression can take milliseconds to compile.
+            // Any regular expression counts as heavy: even a short one can take milliseconds to compile.
             Request::ConsumerGroupHeartbeat(request) => {
                 request.regex.as_ref().is_some_and(|regex| !regex.is_empty()) || self.has_many(state, &request.group)
             }

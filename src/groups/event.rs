@@ -24,12 +24,13 @@ pub enum Event {
     Tick,
     /// The result of [`crate::Effect::RefreshRegexes`].
     RegexesResolved(ResolvedRegexes),
-    /// The topics of the cluster and the configurations of groups. Sent once after the load, and whenever they change.
+    /// The topics of the cluster and the configurations of groups. Sent once after the partition is loaded, and
+    /// whenever they change.
     ClusterView(Arc<ClusterView>),
     /// Topics were deleted, so their committed offsets are deleted too.
     TopicsDeleted(Vec<(TopicName, TopicId)>),
     /// Deletes the offsets of topics whose [`Event::TopicsDeleted`] had no effect because the coordinator was loading
-    /// or could not write. Sent once after the load.
+    /// or could not write. Sent once after the partition is loaded.
     DeleteOrphanedOffsets,
     /// Deletes expired and orphaned offsets, and groups that are left empty. Sent every
     /// `offsets.retention.check.interval.ms`.

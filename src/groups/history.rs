@@ -45,7 +45,7 @@ pub(crate) struct Histories {
     groups: BTreeMap<GroupId, VecDeque<u64>>,
     /// The sequence number of the next event.
     next: u64,
-    /// The sequence number of the first event of the last decision.
+    /// The sequence number of the first event of the latest [`Decision`], kept so that its events can be reverted.
     decision: u64,
     /// The size of all events in bytes.
     bytes: usize,
@@ -61,7 +61,7 @@ impl Histories {
         Self { events: BTreeMap::new(), groups: BTreeMap::new(), next: 0, decision: 0, bytes: 0, start }
     }
 
-    /// Adds the events of a decision.
+    /// Adds the events of a [`Decision`], and drops the oldest events if a limit is exceeded.
     pub(crate) fn add(&mut self, at: Timestamp, events: Vec<(GroupId, GroupEvent)>) {
         self.decision = self.next;
         for (group, event) in events {
@@ -82,7 +82,7 @@ impl Histories {
         }
     }
 
-    /// Removes the events of the last decision, because its records were rejected.
+    /// Removes the events of the last decision, because the log rejected that decision's records.
     pub(crate) fn revert(&mut self) {
         while let Some(number) = self.events.keys().next_back().copied().filter(|number| *number >= self.decision) {
             self.remove(number);
@@ -125,7 +125,7 @@ pub(crate) fn event(member: [&str; 3], reason: &str) -> GroupEvent {
 }
 
 impl Decision {
-    /// Adds an event to the history of a group. It is dropped if the log rejects the records of the decision.
+    /// Adds an event to the history of a group. The event is dropped if the log rejects this decision's records.
     pub(crate) fn explain(&mut self, group: &GroupId, member: [&str; 3], reason: &str) {
         self.events.push((group.clone(), event(member, reason)));
     }

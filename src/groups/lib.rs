@@ -16,7 +16,8 @@
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
 //!
 //! Architecture invariant: an event changes each group at most once, because its records change the [`State`] only
-//! after the event. A change that must be visible within the same event belongs in soft state.
+//! after the event. A change that must be visible within the same event belongs in soft state: the fields of
+//! [`Groups`].
 
 mod classic;
 pub mod consumer;
@@ -118,7 +119,7 @@ pub enum Effect {
 pub(crate) struct Decision {
     pub(crate) records: Vec<Record>,
     pub(crate) effects: Vec<Effect>,
-    /// The events for the histories of groups.
+    /// The entries to add to the groups' rebalance histories.
     pub(crate) events: Vec<(GroupId, GroupEvent)>,
     /// The wall-clock time, for timestamps in records. Deadlines use the steady clock, which handlers receive as `now`.
     pub(crate) wall: Timestamp,
@@ -224,7 +225,7 @@ fn scope(event: &Event) -> Scope {
         Request::OffsetCommit(request) => scope_of_offsets(&request.group),
         Request::TxnOffsetCommit(request) => scope_of_offsets(&request.group),
         Request::OffsetFetch(request) => scope_of_offsets(&request.group),
-        // Any group may have offsets in the transaction.
+        // Any group may have offsets in the transaction, so its end affects all scopes.
         Request::EndTransaction(_) => Scope::All,
         Request::OffsetDelete(_)
         | Request::DescribeGroup(_)

@@ -110,8 +110,8 @@ impl Offsets {
         put(&mut self.open_transactions, &key.group, &key.topic, key.partition, producers);
     }
 
-    /// Ends a producer's transaction. If it is committed, its pending offsets replace the committed offsets, except
-    /// where the committed offset was written later.
+    /// Ends a producer's transaction. If `commit` is true, each pending offset replaces the group's current offset,
+    /// unless the current one was written later.
     pub(crate) fn replay_end_transaction(&mut self, producer: ProducerId, commit: bool) {
         let Some(groups) = self.pending.get(&producer).cloned() else { return };
         self.pending.remove_mut(&producer);

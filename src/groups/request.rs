@@ -1,8 +1,8 @@
 //! Requests to a coordinator, independent of API versions. Each concerns one group: the caller splits a request for
 //! several groups and merges the responses.
 //!
-//! The coordinator keeps a member's strings and bytes for as long as the member exists. They should not be slices of
-//! larger buffers, which would then stay in memory too.
+//! The coordinator keeps a member's strings and bytes for as long as the member exists. These values should not be
+//! slices of larger buffers, which would then stay in memory too.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,13 +21,13 @@ pub enum Request {
     JoinGroup(JoinGroup),
     /// SyncGroup.
     SyncGroup(SyncGroup),
-    /// Heartbeat. While the partition is loading, the caller responds without an error.
+    /// Heartbeat. While the coordinator is loading, the caller responds without an error.
     Heartbeat(Heartbeat),
     /// LeaveGroup.
     LeaveGroup(LeaveGroup),
     /// DescribeGroups, for one group.
     DescribeGroup(DescribeGroup),
-    /// ListGroups, for the groups of this partition.
+    /// ListGroups, for the groups of this coordinator's `__consumer_offsets` partition.
     ListGroups(ListGroups),
     /// DeleteGroups, for one group id.
     DeleteGroup(String),
@@ -35,7 +35,7 @@ pub enum Request {
     OffsetCommit(OffsetCommit),
     /// TxnOffsetCommit (KIP-98). The caller has verified that the transaction is open.
     TxnOffsetCommit(TxnOffsetCommit),
-    /// WriteTxnMarkers for this partition: a producer's transaction ends.
+    /// WriteTxnMarkers for this coordinator's partition: a producer's transaction ends.
     EndTransaction(EndTransaction),
     /// OffsetFetch, for one group.
     OffsetFetch(OffsetFetch),
@@ -80,7 +80,7 @@ pub struct ConsumerGroupHeartbeat {
     pub client_id: String,
     /// The client's address as Java prints it: `/127.0.0.1`.
     pub client_host: String,
-    /// True if the client generates the member id (KIP-1082, version 1 and later).
+    /// True if the client generates the member id (KIP-1082, v1 and later).
     pub client_names_member: bool,
     /// A random id, used as member id if the client generates none.
     pub random_id: Uuid,
@@ -141,9 +141,9 @@ pub struct JoinGroup {
     pub protocol_type: String,
     /// The supported protocols, in the order of preference.
     pub protocols: Vec<Protocol>,
-    /// True if the client expects MEMBER_ID_REQUIRED and rejoins with the member id (KIP-394, version 4 and later).
+    /// True if the client expects MEMBER_ID_REQUIRED and rejoins with the member id (KIP-394, v4 and later).
     pub requires_known_member: bool,
-    /// True if the client supports `skip_assignment` (KIP-814, version 9 and later).
+    /// True if the client supports `skip_assignment` (KIP-814, v9 and later).
     pub supports_skipping_assignment: bool,
     /// The client's reason, for the history of the group (KIP-800).
     pub reason: Option<String>,
@@ -224,12 +224,12 @@ pub struct MemberIdentity {
 pub struct DescribeGroup {
     /// The group.
     pub group: String,
-    /// True if the client supports GROUP_ID_NOT_FOUND here (version 6 and later); older clients receive a group in
+    /// True if the client supports GROUP_ID_NOT_FOUND here (v6 and later); older clients receive a group in
     /// state `Dead`.
     pub knows_missing_groups: bool,
 }
 
-/// ListGroups for the groups of this partition.
+/// ListGroups for the groups of one `__consumer_offsets` partition.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListGroups {
     /// The states to filter by, in lower case. An empty set matches all groups.
@@ -259,7 +259,7 @@ pub struct OffsetCommit {
     pub instance: Option<String>,
     /// The generation or the member epoch; -1 for a client that is not a member.
     pub generation: i32,
-    /// True if the client supports GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-848, version 9 and later).
+    /// True if the client supports GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-848, v9 and later).
     pub knows_epochs: bool,
     /// The retention time of the offsets, in milliseconds. Only OffsetCommit v2 to v4 can set it.
     pub retention_ms: Option<i64>,

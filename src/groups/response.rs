@@ -18,7 +18,7 @@ pub enum Response {
     LeaveGroup(Result<Vec<LeaveMemberResult>, ErrorCode>),
     /// The group's state and members.
     DescribeGroup(DescribedGroup),
-    /// The groups of this partition.
+    /// The groups stored in this partition of the offsets topic.
     ListGroups(Vec<ListedGroup>),
     /// The error code.
     DeleteGroup(ErrorCode),
@@ -26,7 +26,7 @@ pub enum Response {
     OffsetCommit(Result<Vec<RejectedOffset>, ErrorCode>),
     /// The rejected offsets, usually none, or an error for the whole request.
     TxnOffsetCommit(Result<Vec<RejectedOffset>, ErrorCode>),
-    /// The error code, once the end of the transaction is written.
+    /// The error code, once the transaction marker is written.
     EndTransaction(ErrorCode),
     /// The offsets, or an error for the whole request.
     OffsetFetch(Result<Vec<FetchedTopic>, ErrorCode>),

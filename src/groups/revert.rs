@@ -14,7 +14,7 @@ use crate::{Decision, Effect, Group, Groups, Record, State};
 const RETRY_MS: i64 = 500;
 
 impl Groups {
-    /// Resets the soft state of each group with rejected records, so that it matches the log again. Returns the
+    /// Resets the soft (in-memory) state of each group with rejected records to match the log again. Returns the
     /// responses to the parked requests that fail as a result.
     pub(crate) fn revert_rejected(&mut self, state: &State, at: EventContext, rejected: &[Record]) -> Vec<Effect> {
         let mut out = Decision::new(at.wall);
@@ -53,7 +53,7 @@ impl Groups {
         match saved {
             None => {}
             Some((id, Group::Classic(saved))) => self.load_classic_group(at.now, id, saved, out),
-            // Timers that are still running keep their deadlines.
+            // Start the members' missing timers. Timers that are still running keep their deadlines.
             Some((id, Group::Consumer(group))) => self.load_consumer_group(at.now, id, group),
         }
     }

@@ -22,8 +22,8 @@ pub struct Settings {
     pub consumer: ConsumerSettings,
 }
 
-/// The configuration of consumer groups (KIP-848). A group can override the session timeout and the heartbeat and
-/// assignment intervals.
+/// The configuration of consumer groups (KIP-848). A group can override the session timeout, the heartbeat interval and
+/// the assignment interval.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerSettings {
     /// `group.consumer.session.timeout.ms`.

@@ -12,7 +12,7 @@ use crate::{GroupId, Map, Record};
 pub struct State {
     /// The groups.
     pub groups: Map<GroupId, Group>,
-    /// Committed offsets, and pending ones of open transactions.
+    /// Committed offsets, and the pending offsets of open transactions.
     pub offsets: Offsets,
 }
 

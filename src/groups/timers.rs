@@ -6,7 +6,7 @@ use model::Timestamp;
 
 use crate::{GroupId, MemberId};
 
-/// A timer of a group. A group has at most one running instance of each.
+/// Identifies a timer within a group. Equal values refer to the same timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
     /// The rebalance timeout for the join phase of a classic group.
@@ -24,7 +24,7 @@ pub enum Timer {
 }
 
 impl Timer {
-    /// The timer that sorts first, where a range over all timers of a group starts.
+    /// The timer that sorts first: the lower bound of a range over all timers of a group.
     const FIRST: Self = Self::Join;
 }
 

@@ -19,8 +19,8 @@ pub fn monotonic() -> Instant {
     Instant(tokio::time::Instant::now())
 }
 
-/// Returns the monotonic clock in milliseconds since an arbitrary instant: for decisions that measure durations.
-/// Negative before that instant.
+/// Returns the monotonic clock in milliseconds since an arbitrary origin, for measuring durations. The value is
+/// negative before the origin.
 pub fn uptime() -> Timestamp {
     system::current(|system| system.clocks.uptime())
 }

@@ -38,7 +38,7 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     Ok(found)
 }
 
-/// Returns whether this machine supports IPv6, so that one socket can accept connections of both families.
+/// Returns whether this machine supports IPv6, so that one socket can accept both IPv4 and IPv6 connections.
 pub fn has_ipv6() -> bool {
     socket2::Socket::new(socket2::Domain::IPV6, socket2::Type::STREAM, None).is_ok()
 }
@@ -83,7 +83,7 @@ fn canonical(
 mod tests {
     use super::*;
 
-    /// Returns the canonical name of the host `vm` with these lines of a hosts file.
+    /// Returns the canonical name of the host `vm`, given the lines of a hosts file.
     fn canonical_of_vm(hosts: &[(&str, &[&str])]) -> String {
         let addresses = |name: &str| {
             let found = hosts.iter().filter(|(_, names)| names.contains(&name));

@@ -33,7 +33,7 @@ pub fn usage() -> Usage {
     let stat = read("stat");
     // Split after the parenthesized program name, which may contain spaces.
     let fields: Vec<&str> = stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').collect();
-    // `proc(5)` numbers the fields from 1, and the first two (pid and name) were stripped above.
+    // Subtract 3: `proc(5)` numbers the fields from 1, and the first two (pid and name) were stripped above.
     let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
     let ticks = |ticks: u64| Duration::from_millis(ticks * 1_000 / clock_ticks_per_second().max(1));
     let io = read("io");

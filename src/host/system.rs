@@ -1,6 +1,6 @@
 //! The clocks and random numbers that a node sees, and how the node's tasks find them.
 //!
-//! A program has one node and uses the operating system's clocks and random numbers. A simulation runs several nodes in
+//! In production, a node uses the operating system's clocks and random numbers. A simulation runs several nodes in
 //! one process, each on a [`System`] of its own. Whatever a node starts through [`crate::task`] inherits its system, as
 //! a child process inherits the environment, so [`crate::clock`] and [`crate::random`] need no `System` argument.
 
@@ -60,7 +60,7 @@ impl System {
 /// Reads the system of the current task or call.
 pub(crate) fn current<T>(mut read: impl FnMut(&Parts) -> T) -> T {
     let simulated = CURRENT.try_with(|current| current.borrow().as_ref().map(|system| read(&system.0)));
-    // Also falls back to the operating system during thread exit, when the thread-local is already destroyed.
+    // Use the operating system if there is no simulated one, or if the thread is exiting and `CURRENT` is destroyed.
     simulated.ok().flatten().unwrap_or_else(|| read(&OPERATING_SYSTEM))
 }
 
@@ -124,7 +124,7 @@ impl<'a> Entered<'a> {
 
 impl Entered<'_> {
     fn exchange(&mut self) {
-        // Fails only during thread exit, when no more tasks run on the thread.
+        // Ignore the error: `try_with` fails only during thread exit, when no more tasks run on the thread.
         let _ = CURRENT.try_with(|current| mem::swap(&mut *current.borrow_mut(), self.0));
     }
 }

@@ -57,8 +57,9 @@ where
     tokio::task::spawn_blocking(system::inherit_call(call)).await
 }
 
-/// Runs a future on the runtime's blocking pool, to completion even if the caller stops waiting. Unlike a task, the
-/// future need not be [`Send`]. An error means that it panicked or the runtime is shutting down.
+/// Runs the future that `make` returns on the runtime's blocking pool. It runs to completion even if the caller stops
+/// waiting. Unlike a task, the future need not be [`Send`]. An error means that it panicked or the runtime is shutting
+/// down.
 pub async fn detached<T, F, M>(make: M) -> Result<T, JoinError>
 where
     T: Send + 'static,
@@ -98,7 +99,7 @@ where
         done
     };
     let mut results = std::thread::scope(|scope| {
-        // If a thread cannot be started, the others do its work.
+        // Ignore a thread that cannot be started: the others do its work.
         let start = |_| {
             let thread = std::thread::Builder::new().name(name.to_owned());
             thread.spawn_scoped(scope, system::inherit_call(drain)).ok()

@@ -1,4 +1,4 @@
-//! Credentials from the keytab in the configuration. `libgssapi` has no safe call for a keytab other than the default
+//! Acquires credentials from the configured keytab. `libgssapi` has no safe call for a keytab other than the default
 //! one, so this module calls the C library itself.
 
 use std::ffi::{CStr, CString};

@@ -1,7 +1,7 @@
 //! Kerberos logins: the SASL mechanism GSSAPI (RFC 4752), for both server and client.
 //!
 //! - [`SaslServer`] evaluates the tokens of a client, and returns its principal.
-//! - [`SaslClient`] produces the tokens with which this node authenticates to another.
+//! - [`SaslClient`] produces the tokens with which this node authenticates to another node.
 //!
 //! MIT's C library handles the tickets. It reads `krb5.conf` and the keytab and contacts the KDC, so any call may
 //! block. Without the feature `gssapi` every login fails: see [`IS_SUPPORTED`].

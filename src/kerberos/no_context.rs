@@ -1,4 +1,4 @@
-//! A stub that replaces the C library in builds without the `gssapi` feature.
+//! A stub that replaces the system's GSSAPI library in builds without the `gssapi` feature.
 
 use security::KerberosLogin;
 

@@ -67,7 +67,8 @@ impl ServerStep {
             Self::Start => Context::accept(login)?,
             Self::Context(context) => context,
             Self::Layer(mut context) => {
-                // An authorization id may follow. It is ignored, as in Kafka: the principal comes from the ticket.
+                // Check only the chosen layer. An authorization id may follow, but is ignored, as in Kafka: the
+                // principal comes from the ticket.
                 if !has_no_layer(&context.unwrap(token)?) {
                     return Err(KerberosError("the client wants a security layer".to_owned()));
                 }

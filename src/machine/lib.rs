@@ -30,7 +30,8 @@ pub trait Machine {
     /// Work for the caller once the records are committed: sending a response, starting a background task.
     type Effect: Debug;
 
-    /// Decides what an event causes. Reads `state`, and changes only soft state (parked requests, session deadlines).
+    /// Decides what an event causes. Reads `state`, and changes only soft state, which is kept in memory alone (parked
+    /// requests, session deadlines).
     fn decide(&mut self, state: &Self::State, at: EventContext, event: Self::Event) -> Outcome<Self>;
 
     /// Reverts soft state after the log rejected records of the last decision.
@@ -48,8 +49,8 @@ pub trait Machine {
         vec![]
     }
 
-    /// Returns true if an event only reads. A query runs on the committed state and waits for no uncommitted record; it
-    /// must write nothing.
+    /// Returns true if an event only reads. A query runs on the committed state and does not wait for uncommitted
+    /// records; it must write nothing.
     fn is_query(event: &Self::Event) -> bool {
         let _ = event;
         false

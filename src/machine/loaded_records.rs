@@ -7,7 +7,7 @@ use model::Offset;
 use crate::Scope;
 
 /// Loaded records that may be uncommitted. This leader never reverts them, since a leader never truncates its log, but
-/// they can still be lost if it fails before they are committed.
+/// they can still be lost if the leader fails before they are committed.
 #[derive(Default)]
 pub(crate) struct LoadedRecords {
     /// The parts of the state that the records changed; empty once all are committed.

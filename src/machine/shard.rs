@@ -1,4 +1,4 @@
-//! Drives one machine on the leader of its log: speculative state, and effects parked until the records that they
+//! Drives a state machine on the leader of its log. Applies records at once, but parks effects until the records they
 //! depend on are committed (`CoordinatorRuntime`, `SnapshottableCoordinator`).
 //!
 //! 1. [`Shard::new`] starts with an empty log; [`Shard::resume`] and [`Shard::restore`] start with the state that was
@@ -139,8 +139,8 @@ impl<M: Machine> Shard<M> {
     /// Lets the machine decide, and appends its records with `write`, which returns the offset up to which the log is
     /// committed afterwards.
     ///
-    /// Unlike [`Shard::on_event`], takes no snapshot for records that are committed at once, so that a state without
-    /// other snapshots is changed in place.
+    /// Unlike [`Shard::on_event`], keeps no clone of the old state if the records are committed at once. A state
+    /// that has no other clones is then changed in place.
     ///
     /// # Errors
     /// Returns the error of `write`, with the effects that fail because of it.

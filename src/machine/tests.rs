@@ -144,14 +144,14 @@ fn a_read_waits_for_the_commit_of_everything_it_saw() {
 }
 
 #[test]
-fn a_partial_commit_releases_the_effects_up_to_it() {
+fn a_partial_commit_releases_only_the_effects_of_committed_records() {
     let mut shard = Shard::new(Sum);
     let now = Timestamp(0);
     let _ = shard.on_event(now, 5);
     let _ = shard.on_event(now, 2);
     assert_eq!(shard.on_committed(Offset(1)), ["5 at 0"]);
     assert_eq!((*shard.committed(), *shard.latest()), (5, 7));
-    assert_eq!(shard.on_committed(Offset(9)), ["7 at 1"], "the high watermark should not pass the log end");
+    assert_eq!(shard.on_committed(Offset(9)), ["7 at 1"], "a commit past the log end should release the rest");
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_rejected_append_reverts_its_decision() {
 }
 
 #[test]
-fn effects_of_records_committed_at_once_are_released_at_once() {
+fn effects_are_released_at_once_if_the_append_commits_their_records() {
     let mut shard = Shard::new(Sum);
     let now = Timestamp(0);
     let all =

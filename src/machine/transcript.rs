@@ -1,4 +1,4 @@
-//! The test kit: writes the inputs and outputs of a machine as text for `expect-test`.
+//! The test kit: writes the inputs and outputs of a state machine as text for `expect-test`.
 //!
 //! Lines begin with `>` for an event, `+` for a record and `<` for an effect.
 
@@ -10,11 +10,12 @@ use crate::{Machine, Output, Shard};
 
 /// A machine under test and its transcript.
 pub struct Transcript<M: Machine> {
-    /// The shard, to inspect its state.
+    /// The shard that runs the machine. It is public so that tests can inspect its state.
     pub shard: Shard<M>,
     /// The time of the next event.
     pub now: Timestamp,
-    /// True if records are committed as soon as they are appended; false to see which effects are parked.
+    /// True if records are committed as soon as they are appended. Set it to false to see which effects wait for the
+    /// commit.
     pub commit: bool,
     text: String,
 }

@@ -1,4 +1,4 @@
-//! Changes between two images (`MetadataDelta`), found record by record or by comparison.
+//! Changes between two metadata images (`MetadataDelta`), collected from records or by comparing the images.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -13,7 +13,7 @@ use model::{LeaderEpoch, NodeId, PartitionIndex, Timestamp, TopicName};
 use crate::records::{BrokerRegistrationChangeRecord, PartitionChangeRecord};
 use crate::{Image, Partition, Record};
 
-/// The number of changes that are kept.
+/// The maximum number of changes that are kept.
 const MAX_CHANGES: usize = 2_000;
 /// The maximum number of partitions listed per change.
 const MAX_LISTED: usize = 20;
@@ -21,7 +21,7 @@ const MAX_LISTED: usize = 20;
 /// reports its ISRs separately.
 const MERGED_MS: i64 = 1_000;
 
-/// The reason why leaders or ISRs changed, or a change in a node's state.
+/// The cause of a change of leaders or ISRs. A change in a node's state is recorded even if it affects no partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
     /// A controller became the active one, in this leader epoch.
@@ -101,7 +101,7 @@ enum Reason {
     Known(Cause),
     /// The broker left the ISR, or is no longer the leader.
     Left(NodeId),
-    /// The broker leads a partition that had no leader.
+    /// The broker became the leader of a leaderless partition.
     Returned(NodeId),
 }
 

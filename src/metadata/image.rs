@@ -99,7 +99,7 @@ impl Image {
         }
     }
 
-    /// Returns the metadata version, or `None` before its first record.
+    /// Returns the metadata version, or `None` if no record has set it yet.
     pub fn metadata_version(&self) -> Option<MetadataVersion> {
         self.features.get(MetadataVersion::FEATURE).copied().map(MetadataVersion)
     }

@@ -50,7 +50,7 @@ impl Image {
             record.topic_id = topic.id;
             record.partition_id = *index;
             if !with_directories && record.directories.iter().all(|it| *it == Uuid::MIGRATING_DIR) {
-                record.directories.clear(); // The record version has no such field before KIP-858.
+                record.directories.clear(); // Record versions before KIP-858 cannot encode directories.
             }
             records.push(record.into());
         }

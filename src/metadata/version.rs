@@ -48,7 +48,7 @@ impl MetadataVersion {
         self.0 >= 13
     }
 
-    /// Returns true if controllers register (since 3.7-IV0, KIP-919).
+    /// Returns true if controller registration is supported (since 3.7-IV0, KIP-919).
     pub fn has_controller_registration(self) -> bool {
         self.0 >= 15
     }

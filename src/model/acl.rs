@@ -11,7 +11,7 @@ macro_rules! codes {
         pub enum $name { $( $( #[$variant_doc] )* $variant = $code, )* }
 
         impl $name {
-            /// All variants, by number.
+            /// All variants, ordered by number.
             pub const ALL: &[Self] = &[$( Self::$variant, )*];
 
             /// Returns the variant with this number.

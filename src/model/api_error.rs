@@ -8,7 +8,7 @@ use crate::ErrorCode;
 pub struct ApiError {
     /// The error code.
     pub code: ErrorCode,
-    /// The message; `None` where Kafka sends none, and clients show their own text for the code.
+    /// The message; `None` where Kafka sends none. Clients then show their own text for the code.
     pub message: Option<String>,
 }
 

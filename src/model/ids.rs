@@ -41,12 +41,12 @@ impl Uuid {
         self.0.is_nil()
     }
 
-    /// Returns the 16 bytes on the wire.
+    /// Returns the id's 16-byte wire encoding.
     pub fn as_bytes(&self) -> &[u8; 16] {
         self.0.as_bytes()
     }
 
-    /// Returns the id with these 16 bytes on the wire.
+    /// Creates an id from its 16-byte wire encoding.
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(uuid::Uuid::from_bytes(bytes))
     }
@@ -62,7 +62,7 @@ impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let value = self.0.as_u128();
         let mut text = [0u8; 22];
-        // 128 bits are 21 digits of 6 bits and one of 2, which is padded with zeros on its right.
+        // Write 21 digits of 6 bits each. The last digit holds the remaining 2 bits, padded with zeros on the right.
         for (i, digit) in text.iter_mut().enumerate() {
             let shift = 122 - 6 * i as i32;
             let bits = if shift >= 0 { value >> shift } else { value << -shift };

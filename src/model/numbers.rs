@@ -67,7 +67,7 @@ impl NodeId {
 }
 
 impl ProducerId {
-    /// The value in batches without a producer.
+    /// The value in batches from a non-idempotent producer.
     pub const NONE: Self = Self(-1);
 
     /// Returns true for a real producer id, false for the "none" sentinel.
@@ -77,7 +77,7 @@ impl ProducerId {
 }
 
 impl ProducerEpoch {
-    /// The value in batches without a producer.
+    /// The value in batches from a non-idempotent producer.
     pub const NONE: Self = Self(-1);
 }
 
@@ -103,7 +103,7 @@ impl ProducerIdAndEpoch {
 }
 
 impl Sequence {
-    /// The value in batches without a producer.
+    /// The value in batches from a non-idempotent producer.
     pub const NONE: Self = Self(-1);
 
     /// Returns this sequence number plus `records`, wrapping past 2^31-1 to 0 (`DefaultRecordBatch.incrementSequence`).

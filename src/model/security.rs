@@ -32,7 +32,7 @@ impl SecurityProtocol {
         }
     }
 
-    /// Returns the number of the protocol in broker registrations.
+    /// Returns the id that stands for the protocol in broker registrations.
     pub const fn id(self) -> i16 {
         self as i16
     }

@@ -137,7 +137,7 @@ impl Acceptor {
             self.start_or_queue_handshake(stream, registry, &limits);
             return None;
         }
-        // An error means that the client has disconnected already.
+        // Ignore an error: without a handshake, it only means that the client has already disconnected.
         self.channel_builder.clone().handshake(stream).await.ok()
     }
 
@@ -179,10 +179,10 @@ impl Acceptor {
         let (listener, peer) = (Arc::clone(&self.name), stream.peer_addr());
         let handshake = self.channel_builder.clone().handshake(stream);
         self.handshakes.spawn(async move {
-            // Return the address even after a panic, so that its slot is freed.
+            // Catch panics: the task must return the client's address, or the handshake slot would never be freed.
             let result = match host::task::timeout(time_limit, host::task::catch_future_panic(handshake)).await {
                 Ok(Ok(result)) => result,
-                Ok(Err(_)) => Err(io::Error::other("it panicked")),
+                Ok(Err(_)) => Err(io::Error::other("the handshake panicked")),
                 Err(_) => Err(io::ErrorKind::TimedOut.into()),
             };
             if let Err(error) = &result {

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use crate::Limits;
 
-/// Times of the last transfers on a connection. Its reader and writer store them, the registry's tick evaluates them.
-/// In milliseconds of the registry's coarse clock, which starts at 1.
+/// Times of the last transfers on a connection. Its reader and writer store them, and the connection registry checks
+/// them periodically. All times are in milliseconds on the registry's coarse clock, which starts at 1.
 #[derive(Debug)]
 pub(crate) struct Activity {
     last_byte: AtomicU64,
@@ -107,7 +107,7 @@ impl Activity {
         if ms > limits.frame_grace_ms {
             let received = self.frame_received.load(Relaxed);
             let arrived = received.saturating_sub(self.watched_from.swap(received, Relaxed));
-            // The reader may have completed the frame meanwhile: then there is nothing to evaluate.
+            // Start a new window and store the result, unless the reader has completed the frame in the meantime.
             if self.frame_since.compare_exchange(since, now, Relaxed, Relaxed).is_ok() {
                 self.frame_slow.store(arrived < limits.frame_bytes_per_second.saturating_mul(ms) / 1_000, Relaxed);
             }
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_spent_waiting_for_the_server_does_not_count() {
+    fn time_spent_waiting_for_the_server_does_not_make_a_client_idle_or_slow() {
         let limits = Limits { connections_max_idle_ms: 1_000, ..Limits::default() };
         let activity = Activity::new(1);
         assert!(!activity.is_idle(1_001, false, &limits) && activity.is_idle(1_002, false, &limits));

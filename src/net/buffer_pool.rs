@@ -33,7 +33,7 @@ impl BufferPool {
     /// Reallocates the buffer to a capacity of `size`; its contents are preserved.
     pub(crate) fn resize(&self, buffer: &mut Vec<u8>, size: usize) {
         if size > LARGEST && buffer.capacity() > LARGEST {
-            // The allocator remaps pages of large blocks instead of copying bytes.
+            // Neither size is pooled, so let the allocator grow the buffer: it remaps pages instead of copying bytes.
             buffer.reserve_exact(size.saturating_sub(buffer.len()));
             return;
         }

@@ -1,4 +1,4 @@
-//! One client connection: the state that its reader, its writer and the registry share.
+//! One client connection: the state that its reader, its writer and the registry of open connections share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -16,7 +16,7 @@ pub(crate) struct Shared {
     pub(crate) responses: ResponseQueue,
     pub(crate) activity: Activity,
     pub(crate) registry: Arc<Registry>,
-    /// Memory held by an incomplete small frame.
+    /// Memory held by a partly received request of at most `SMALL_FRAME` bytes.
     partial_bytes: AtomicU64,
     pub(crate) slot: Slot,
 }
@@ -34,7 +34,7 @@ impl Shared {
         shared
     }
 
-    /// Sets the memory held by an incomplete small frame; 0 once it is complete.
+    /// Sets `partial_bytes` and updates the registry's total. Pass 0 once the request is complete.
     pub(crate) fn set_partial_bytes(&self, bytes: u64) {
         let before = self.partial_bytes.swap(bytes, Relaxed);
         if before != bytes {

@@ -100,7 +100,7 @@ mod tests {
             admissions.last().unwrap()
         };
         let (free, second) = (Admission::Serve(Duration::ZERO), Duration::from_secs(1));
-        // 10 seconds' worth of connections are not throttled.
+        // Rates are averaged over at least 10 seconds, so a quota of 1 per second admits a burst of 10 connections.
         assert_eq!(accept("A", false, 1, 10), free);
         assert!(matches!(accept("A", false, 1, 1), Admission::Reject(time) if time > second / 2));
         assert_eq!(accept("A", false, 2, 10), free);

@@ -1,4 +1,5 @@
 //! A request as received from the socket (Kafka's `NetworkReceive`), and the buffer in which a large one is collected.
+//! A frame is small if it has at most `limits::SMALL_FRAME` bytes, and large otherwise.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::memory_pool::{MemoryPool, Permit};
 /// A complete request without its length prefix.
 #[derive(Debug)]
 pub struct Frame {
-    /// Header and body. A small frame shares its read buffer with its neighbours.
+    /// Header and body. A small frame shares its read buffer with the frames received just before and after it.
     pub bytes: Bytes,
     /// Accounts for these bytes in the `MemoryPool`. Drop the permit together with the bytes, not before. It is empty
     /// for a large frame, where `bytes` owns the real permit.

@@ -10,10 +10,10 @@
 //! 3. [`Server::failed`] completes if a listener fails for good; [`Server::stop`] sends pending responses, then
 //!    closes all connections.
 //!
-//! An [`acceptor`] for each listener completes the handshakes of its clients. A connection has the [`transport`] that
-//! the security protocol of its listener demands, and two tasks: the [`reader`] splits the stream into frames and hands
+//! An [`acceptor`] for each listener completes the handshakes of its clients. A connection uses the [`transport`] for
+//! its listener's security protocol, and has two tasks: the [`reader`] splits the stream into frames and hands
 //! them to the service one after the other; the [`writer`] sends the responses in the order of the requests. The queue
-//! between them is in [`responses`]. Every limit is in [`limits`].
+//! between the two tasks is in [`responses`]. Every limit is in [`limits`].
 
 mod acceptor;
 mod activity;

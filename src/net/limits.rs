@@ -9,7 +9,8 @@ use arc_swap::ArcSwap;
 /// Limits that may change while the server runs: newly stored ones apply at once.
 pub type SharedLimits = Arc<ArcSwap<Limits>>;
 
-/// Maximum size of a small frame. Small frames share read buffers, and have memory reserved for them.
+/// A frame (a length-prefixed request) counts as small up to this size, and as large above it. Small frames share read
+/// buffers, and have memory reserved for them.
 pub(crate) const SMALL_FRAME: usize = 64 << 10;
 /// Size of the first read on a connection that was idle.
 pub(crate) const FIRST_READ: usize = 16 << 10;
@@ -17,7 +18,7 @@ pub(crate) const FIRST_READ: usize = 16 << 10;
 pub(crate) const MIN_READ: usize = 4 << 10;
 /// Initial buffer size for a client's first large frame.
 pub(crate) const INITIAL_LARGE_BUFFER: usize = 128 << 10;
-/// Largest file chunk that is written together with the bytes around it rather than by `sendfile`.
+/// File chunks up to this size are copied and written along with the rest of the response, without `sendfile`.
 pub(crate) const INLINE_FILE: u32 = 16 << 10;
 /// Maximum bytes of a file chunk that are read into memory at a time when `sendfile` cannot be used.
 pub(crate) const COPIED_FILE: u32 = 64 << 10;
@@ -29,7 +30,7 @@ const DEFAULT_REQUEST_BYTES: u64 = 256 << 20;
 /// Limits on connections, requests and responses.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limits {
-    /// `socket.request.max.bytes`: a frame that announces more closes its connection.
+    /// `socket.request.max.bytes`: a connection is closed if a frame's length prefix exceeds this.
     pub socket_request_max_bytes: i32,
     /// `queued.max.request.bytes`: memory for the requests of all connections; -1 means 256 MiB, not unlimited as in
     /// Kafka. Read once, at startup. A quarter of the memory is the pool for small frames, and the rest is the pool for
@@ -48,9 +49,10 @@ pub struct Limits {
     pub max_connection_creation_rate: u32,
     /// `listener.name.NAME.max.connection.creation.rate`, by listener.
     pub max_connection_creation_rate_per_listener: BTreeMap<String, u32>,
-    /// The per-IP `connection_creation_rate` quotas (KIP-612), stored with the address in place of the client id.
+    /// The per-IP `connection_creation_rate` quotas (KIP-612). They are stored like client quotas, with the address in
+    /// place of the client id.
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
-    /// The samples over which these rates are measured.
+    /// The sampling window over which connection creation rates are measured.
     pub connection_rate_window: quotas::Window,
     /// Maximum number of TLS handshakes in progress per listener and client address; further connections from that
     /// address wait. Once a listener has twice this many across all addresses, it accepts no connection until a
@@ -129,7 +131,7 @@ impl Limits {
             || !self.connection_creation_rate_per_ip.is_empty()
     }
 
-    /// Returns the memory for large frames and for small ones.
+    /// Returns the sizes in bytes of the memory pools for large frames and for small frames.
     pub(crate) fn request_memory(&self) -> (u64, u64) {
         let all = u64::try_from(self.queued_max_request_bytes).ok().filter(|n| *n > 0).unwrap_or(DEFAULT_REQUEST_BYTES);
         (all - all / 4, all / 4)

@@ -8,8 +8,9 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// A memory budget that all connections share.
 ///
-/// Frames allocate while they are being read, so all of them together could end up waiting for each other. Hence one
-/// frame at a time may exceed the limit until its request is handled: some frame always makes progress.
+/// Memory for a request frame is allocated as its bytes arrive, so partly read frames could fill the pool and deadlock.
+/// To prevent that, one frame at a time may exceed the limit until its request is handled: some frame always makes
+/// progress.
 #[derive(Debug)]
 pub(crate) struct MemoryPool {
     limit: u64,
@@ -68,7 +69,7 @@ impl Permit {
         Self { pool: Some(Arc::clone(pool)), bytes: 0, overdraft: None }
     }
 
-    /// Allocates more bytes if the pool has them; returns false otherwise.
+    /// Allocates more bytes if the pool has them or this permit may exceed the limit; returns false otherwise.
     pub(crate) fn try_grow(&mut self, bytes: u64) -> bool {
         let Some(pool) = &self.pool else { return true };
         if self.overdraft.is_some() {

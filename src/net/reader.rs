@@ -1,4 +1,5 @@
-//! The reading task of a connection: splits the stream into frames and hands them to the service.
+//! The reading task of a connection: splits the stream into frames (length-prefixed requests) and hands them to the
+//! service. Small frames, up to `SMALL_FRAME` bytes, share a read buffer. Each large frame gets a buffer of its own.
 
 use std::future::poll_fn;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -71,7 +72,7 @@ impl<S: Service> Reader<S> {
             // Yield if the task's cooperative budget is used up: until the task yields, reads return `Pending` even if
             // data has arrived. Waiting for the socket to become readable does not yield.
             host::task::consume_budget().await;
-            // An idle connection waits here, without a buffer or a handler's future.
+            // Let an idle connection wait here, where it holds no memory for a buffer or a handler's future.
             if self.buffer.is_empty() {
                 let deadline = self.login_deadline();
                 let readable = before_login_deadline(deadline, self.read.readable()).await;
@@ -187,7 +188,7 @@ impl<S: Service> Reader<S> {
                 self.shared.activity.record_transfer(self.shared.registry.now());
                 Continue(read)
             }
-            // The writer may have shut down reading because the server is stopping.
+            // When the server stops, the writing task may shut down the read half. Still send the pending responses.
             _ if matches!(self.shared.responses.phase(), Phase::Stopping | Phase::Draining) => Break(End::Drain),
             _ => Break(End::Close),
         }
@@ -251,7 +252,7 @@ impl<S: Service> Reader<S> {
         self.service.measures_requests().then(monotonic)
     }
 
-    /// Passes a request that arrived at `arrived` to the service, and its response to the writer.
+    /// Passes a request that arrived at `arrived` to the service, and its response to the writing task.
     async fn hand_over(&mut self, frame: Frame, arrived: Option<Instant>) -> Step {
         let responses = &self.shared.responses;
         if !responses.register() {

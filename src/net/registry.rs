@@ -22,7 +22,7 @@ use crate::responses::Phase;
 pub(crate) struct Registry {
     pub(crate) limits: SharedLimits,
     pub(crate) connection_rates: ConnectionRates,
-    /// Memory for large frames and for small ones.
+    /// Memory for request frames. Small frames have a separate pool, so that large ones cannot starve them.
     pub(crate) large: Arc<MemoryPool>,
     pub(crate) small: Arc<MemoryPool>,
     pub(crate) buffer_pool: Arc<BufferPool>,
@@ -99,7 +99,7 @@ impl Registry {
         })
     }
 
-    /// Returns the coarse clock: milliseconds, starting at 1.
+    /// Returns the time of a coarse clock in milliseconds. The clock starts at 1, and [`Self::tick`] advances it.
     pub(crate) fn now(&self) -> u64 {
         self.now.load(Relaxed)
     }
@@ -152,7 +152,7 @@ impl Registry {
             };
             (on_listener < listener_limit && (total < limits.max_connections || !is_evictable)).then_some(())
         };
-        // The limits may also be raised meanwhile, so they are checked periodically.
+        // Check again whenever a connection ends, and also periodically, because the limits may have been raised.
         while wait_for_until(monotonic().plus_ms(TICK_MS), &self.ended, may_accept).await.is_none() {}
     }
 
@@ -214,7 +214,7 @@ impl Registry {
         }
     }
 
-    /// Moves all connections to a phase.
+    /// Moves all connections to the given phase of their life cycle, for example to close them.
     pub(crate) fn enter(&self, phase: Phase) {
         for connection in self.all() {
             connection.responses.enter(phase);

@@ -18,7 +18,7 @@ use crate::{Chunk, Limits, Response};
 /// The writer stops adding responses to a batch once the batch holds this many bytes in memory.
 const BATCH_BYTES: u64 = 256 << 10;
 
-/// The responses between a connection's reader and its writer.
+/// The queue that passes responses from a connection's reader task to its writer task.
 #[derive(Debug)]
 pub(crate) struct ResponseQueue {
     state: Mutex<State>,
@@ -211,7 +211,7 @@ impl ResponseQueue {
                         state.entries.push_front(entry);
                         break;
                     }
-                    // The handler panicked: there is no response, and later ones must not take its place.
+                    // The handler panicked. Close the connection, or a later response would take this one's place.
                     Poll::Ready(Err(_)) => (Response::Close, None),
                     Poll::Ready(Ok((response, timer))) => {
                         let bytes = in_memory(&response);

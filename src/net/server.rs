@@ -90,9 +90,9 @@ impl BoundListeners {
 }
 
 impl Server {
-    /// Stops the server: accepts no connection and handles no new request. Responses to requests in flight may be sent
-    /// within `grace`, then the remaining connections are closed. Waits until every connection has ended, and returns
-    /// how many were closed by force.
+    /// Stops the server: accepts no new connections and handles no new requests. Responses to requests in flight may be
+    /// sent within `grace`, then the remaining connections are closed. Waits until every connection has ended, and
+    /// returns how many were closed by force.
     pub async fn stop(mut self, grace: Duration) -> u32 {
         self.accepting.shutdown().await;
         self.registry.enter(Phase::Stopping);
@@ -105,7 +105,7 @@ impl Server {
         remaining
     }
 
-    /// Waits for a failure after which no connection is accepted any more, and returns its reason.
+    /// Waits for a failure that stops the server from accepting connections, and returns its reason.
     pub async fn failed(&self) -> &str {
         self.tasks.failed().await
     }

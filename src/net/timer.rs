@@ -37,7 +37,7 @@ impl Timer {
         self.last = now;
     }
 
-    /// Records that the writer took the response.
+    /// Records that the connection's writer took the response from the response queue.
     pub(crate) fn dequeued(&mut self, now: Instant) {
         self.times.response_queue.record(now.duration_since(self.last));
         self.last = now;

@@ -2,8 +2,8 @@
 //! tasks, as the security protocol of the listener demands.
 //!
 //! A transport that encrypts may hold received bytes that it has not returned yet, may have to write in order to read,
-//! and needs the records of a response in memory. Reader and writer rely only on what the methods of [`ReadHalf`] and
-//! [`WriteHalf`] promise.
+//! and needs the records of a response in memory. The connection's reader and writer tasks therefore rely only on what
+//! the methods of [`ReadHalf`] and [`WriteHalf`] promise.
 
 #[cfg(test)]
 pub(crate) mod scrambled;
@@ -56,7 +56,7 @@ pub(crate) enum WriteHalf {
     Scrambled(scrambled::WriteHalf),
 }
 
-/// Evaluates an expression for the half of whichever transport is in use.
+/// Evaluates an expression on the read or write half of whichever transport is in use.
 macro_rules! with_half {
     ($halves:expr, $half:ident => $call:expr) => {
         match $halves {

@@ -81,7 +81,7 @@ impl Writer {
                         Some(0) => return Err(truncated_file()),
                         Some(sent) => {
                             *position += sent;
-                            // `send_file` never sends more than requested.
+                            // `send_file` never sends more than requested, so `sent` always fits in a `u32`.
                             *len = len.saturating_sub(u32::try_from(sent).unwrap_or(u32::MAX));
                         }
                         None => {
@@ -173,7 +173,7 @@ async fn load(file: Arc<File>, position: u64, len: u64) -> io::Result<()> {
     host::task::blocking(move || file.load(position, len)).await.map_err(io::Error::other)
 }
 
-/// Returns the error for a file that was truncated meanwhile: the announced length cannot be sent any more, so the
+/// Returns the error for a file that was truncated while being sent. The response cannot be completed, so the
 /// connection must be closed.
 fn truncated_file() -> io::Error {
     io::Error::new(ErrorKind::UnexpectedEof, "a file was truncated while the response was being sent")

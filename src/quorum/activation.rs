@@ -79,7 +79,7 @@ fn activation(config: &QuorumConfig, image: &Image) -> Result<Vec<Record>, Start
 /// bootstrap snapshot (KIP-1170); earlier versions write them to `bootstrap.checkpoint` (`BootstrapMetadata`).
 ///
 /// # Errors
-/// The records cannot be read, or have feature levels that this version does not support.
+/// The records cannot be read, or have feature levels that this node does not support.
 pub(crate) fn bootstrap(dir: &Path) -> Result<Vec<Record>, StartError> {
     for path in [dir.join(METADATA_DIR).join(SnapshotId::BOOTSTRAP.file_name()), dir.join(BOOTSTRAP_FILE)] {
         let mut records = Vec::new();

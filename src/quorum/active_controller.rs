@@ -50,8 +50,8 @@ pub(crate) struct ActiveController {
 }
 
 impl ActiveController {
-    /// Starts to process events. `image` and `end` include the activation records of this epoch.
-    /// `commit_times` records the time that each proposal takes to be committed.
+    /// Starts to process events. `image` and the log end offset `end` already include the activation records of this
+    /// epoch. `commit_times` records the time that each proposal takes to be committed.
     pub(crate) fn begin(
         epoch: LeaderEpoch,
         controller: Controller,
@@ -121,8 +121,8 @@ impl ActiveController {
         self.in_flight.push_back((end, monotonic(), write));
     }
 
-    /// Waits for the oldest proposal to be committed; forever if there is none. Returns false if it was not applied:
-    /// this node is no longer the active controller.
+    /// Waits for the oldest proposal to be committed; forever if there is none. Returns false if it was not applied,
+    /// which means that this node is no longer the active controller.
     pub(crate) async fn next_commit(&mut self) -> bool {
         let Some((end, proposed_at, write)) = self.in_flight.front_mut() else { return std::future::pending().await };
         let result: Option<ClientWriteResult<Types>> = write.await.ok();
@@ -149,7 +149,7 @@ impl ActiveController {
     fn respond(&mut self, effects: Vec<Effect>) {
         for Effect::Reply { to, body } in effects {
             if let Some(reply) = self.pending.remove(&to.0) {
-                // The caller may have stopped waiting; the event still takes effect.
+                // Ignore a send error: the caller has stopped waiting, but the event still takes effect.
                 let _ = reply.send(Ok(body));
             }
         }

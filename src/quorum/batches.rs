@@ -92,7 +92,7 @@ pub(crate) fn record_batches(
     let mut next = base;
     let mut batch = builder(base, epoch, false);
     for record in records {
-        // The framing of a record takes at most 20 bytes here: lengths, deltas, no key and no headers.
+        // Allow 20 bytes for the record's lengths and deltas. That is enough, since it has no key and no headers.
         let full = batch.uncompressed_len() + record.len() + 20 > limit || batch.count() >= most;
         if full && !batch.is_empty() {
             out.push(std::mem::replace(&mut batch, builder(next, epoch, false)).build()?);

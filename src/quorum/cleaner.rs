@@ -18,7 +18,7 @@ use crate::snapshot::{self, SnapshotError, SnapshotId};
 /// Interval of housekeeping: flushing the log, applying retention, and removing files marked for deletion.
 pub(crate) const HOUSEKEEPING_MS: u64 = 5_000;
 
-/// The snapshots of a metadata log, and the time of the last one.
+/// The snapshots of a metadata log, and the time at which the last one was started.
 pub(crate) struct Snapshots {
     dir: PathBuf,
     config: MetadataLogConfig,

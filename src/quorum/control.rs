@@ -40,7 +40,7 @@ pub(crate) enum Control {
     SnapshotFooter,
     /// kraft.version: 0 for static voters, 1 for dynamic ones.
     KraftVersion(i16),
-    /// The voters from this record on.
+    /// The voter set, which takes effect at this record.
     Voters(Vec<Voter>),
 }
 

@@ -67,7 +67,7 @@ impl Quorum {
         Some(Description { leader: self.node(), epoch: status.epoch, high_watermark: status.end, voters })
     }
 
-    /// Returns the node that this one has voted for in the current epoch, or that it follows.
+    /// Returns the candidate that this node voted for in the current epoch, or the leader that it follows.
     pub fn vote(&self) -> Option<NodeId> {
         let vote = self.parts.running().raft.server_metrics().borrow().vote;
         vote.leader_id.voted_for.map(node_id)

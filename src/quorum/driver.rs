@@ -27,9 +27,10 @@ use crate::raft::{self, Heartbeats, Peers, Raft, RestartRequest, Store};
 use crate::settings::QuorumConfig;
 use crate::start::VoterSet;
 
-/// Maximum number of events that are decided together.
+/// Maximum number of events that the controller processes in one batch.
 const MAX_GROUP: usize = 256;
-/// Limits, by count and by bytes, on the applied entries that the journal retains for slightly lagging voters.
+/// Limits, by count and by bytes, on the applied entries that the journal (openraft's log) retains for slightly lagging
+/// voters.
 const JOURNAL_LIMITS: (usize, usize) = (2_000, 8 * 1024 * 1024);
 
 /// The event loop's state. [`Driver::run`] processes events until the voter stops or restarts.
@@ -209,7 +210,7 @@ impl Driver {
             }
             return Ok(());
         };
-        // Runs as a blocking job: an event may change ten thousand partitions.
+        // Process the events on a blocking thread, because one event may change ten thousand partitions.
         let decided = task::blocking(move || {
             let proposals = active_controller.decide(group, clock::now());
             (active_controller, proposals)
@@ -241,7 +242,7 @@ impl Driver {
                 tracing::warn!(fresh, "contact with a majority of the voters has changed");
             }
             status.majority = fresh;
-            // Become active again only once a majority has actually responded in this term.
+            // Report this node as the active controller only while it passes the quorum check.
             status.active = fresh && is_active;
             if !fresh {
                 status.leader = None;
@@ -341,7 +342,7 @@ impl Driver {
             }
         };
         let _ = task::timeout(Duration::from_millis(self.peers.election.request_timeout_ms), caught_up).await;
-        // Further heartbeats would keep the other voters from voting.
+        // Stop sending heartbeats, because they would keep the other voters from voting.
         self.heartbeats.resign();
         let timeout = self.peers.timeout_ms(successor);
         if let Err(error) = self.peers.request(successor, &raft::Message::EndQuorumEpoch { term }, timeout).await {

@@ -22,7 +22,8 @@ pub(crate) fn bootstrap(requested: &[(String, i16)]) -> Result<Vec<Record>, Unsu
         }
     }
     let level = |f: &Feature| requested.iter().rfind(|(name, _)| name == f.name).map_or(f.max, |(_, level)| *level);
-    // A feature without a record has level 0 (`BootstrapMetadata.fromVersions`).
+    // Skip features at level 0, which is what a missing record means (`BootstrapMetadata.fromVersions`). Also skip
+    // `kraft.version`, which is stored in a control record.
     let chosen =
         SUPPORTED.iter().map(|f| (f.name, level(f))).filter(|(name, level)| *name != KRAFT_VERSION && *level > 0);
     let record = |(name, level): (&str, i16)| FeatureLevelRecord {

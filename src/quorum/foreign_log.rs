@@ -96,7 +96,7 @@ pub(crate) fn resume_replacement(
             marks.replaces = Some(ReplacedLog { stage: ReplacementStage::Pending, ..replaced });
             marks.write(dir)?;
         }
-        // A newer epoch in the local log means that Apache Kafka has appended to it since.
+        // A newer epoch in the local log means that Apache Kafka has appended to it in the meantime. Keep such a log.
         let is_unchanged = log.last_epoch() <= replaced.position.epoch.max(marks.base.position.epoch);
         if is_unchanged && (replaced.stage == ReplacementStage::Confirmed || marks.base.is_confirmed()) {
             replace_log(dir, log, now)?;
@@ -115,7 +115,7 @@ pub(crate) fn resume_replacement(
 }
 
 /// Returns true if replacing the local log, which ends at `log_end`, is still pending. The local log is kept if Apache
-/// Kafka has appended to it since.
+/// Kafka has appended to it since the replacement began.
 pub(crate) fn is_pending(marks: &Marks, log_end: OffsetAndEpoch) -> bool {
     marks.replaces.is_some_and(|replaced| replaced.position == log_end)
 }

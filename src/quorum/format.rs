@@ -178,7 +178,7 @@ fn format_dir(
     if let Some(endpoint) = voter {
         write_voters(dir, what.node_id, directory_id, endpoint, now)?;
     }
-    // Written last: a directory with this file counts as formatted.
+    // Write `meta.properties` last: a directory with this file counts as formatted.
     let meta =
         MetaProperties { cluster_id: what.cluster_id.clone(), node_id: what.node_id, directory_id: Some(directory_id) };
     meta.write(dir, now).map_err(|e| FormatError::MetaProperties(dir.join(meta_properties::FILE_NAME), e))

@@ -23,14 +23,14 @@ use crate::settings::QuorumConfig;
 use crate::start::{self, LoadedVoter, StartError};
 use crate::transport::Transport;
 
-/// Maximum number of queued events; [`Quorum::submit`] waits for room.
+/// Maximum number of queued events; [`Quorum::submit`] waits while the queue is full.
 const QUEUE: usize = 1024;
 
 /// This node's voter in the KRaft quorum.
 ///
 /// [`Quorum::start`] opens the metadata log and joins the quorum. [`Quorum::submit`] processes an event on the active
-/// controller, and returns once its records are committed. [`Quorum::watch`] provides the latest image,
-/// [`Quorum::watch_status`] the leader and the epoch. The listener passes messages from other voters to
+/// controller, and returns once its records are committed. [`Quorum::watch`] provides the latest metadata image, and
+/// [`Quorum::watch_status`] provides the leader and the epoch. The listener passes messages from other voters to
 /// [`Quorum::serve`]. [`Quorum::shutdown`] stops the voter gracefully; dropping the handle also stops it, but does not
 /// wait.
 pub struct Quorum {
@@ -252,8 +252,8 @@ impl Quorum {
     }
 
     /// Reports that a node's process seems to have ended: its connections broke, and new ones are refused. If the node
-    /// is the leader, an election starts sooner than after a fetch timeout. Voters that still hear from the leader do
-    /// not vote, so a wrong report costs one election at most.
+    /// is the leader, an election starts without waiting for the full fetch timeout. Voters that still hear from the
+    /// leader do not vote, so a wrong report costs one election at most.
     pub fn suspect(&self, node: NodeId) {
         if self.parts.voters.ids.contains(&node) && node != self.node {
             self.parts.running().election_timer.suspect(node);
@@ -309,7 +309,8 @@ impl Quorum {
     }
 
     async fn exit_reason(&self) -> SubmitError {
-        // The failure is published a moment after the queue closes. Wait for the end of the task.
+        // A failure is published only after the submission queue closes, so wait for the voter's task to end before
+        // reading the status.
         let mut over = self.over.clone();
         while over.changed().await.is_ok() {}
         match self.status().failure {
@@ -339,7 +340,7 @@ async fn run_voter(
             timers.spawn(async move { election_timer.election_timer.run(&election_timer.raft).await });
             timers.spawn(async move { heartbeats.heartbeats.run(&heartbeats.raft).await });
         }
-        // A panic of a timer stops the node, even if the voter restarts at the same time.
+        // Poll the timers first, so that a panic in one stops the node even if the voter restarts at the same time.
         let ended = tokio::select! {
             biased;
             reason = failed(&mut timers) => Err(reason),

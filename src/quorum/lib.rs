@@ -1,8 +1,8 @@
 //! The KRaft quorum: replicates and stores the cluster's metadata log (`KafkaRaftClient`, KIP-595, KIP-630).
 //!
 //! A *controller* runs a [`Quorum`]. [`Quorum::start`] opens the log and joins the quorum, [`Quorum::submit`] processes
-//! an event on the active controller, [`Quorum::watch`] returns the image, [`Quorum::fetch`] serves observers, and
-//! [`Quorum::shutdown`] stops the voter.
+//! an event on the active controller, [`Quorum::watch`] returns the metadata image, [`Quorum::fetch`] serves observers,
+//! and [`Quorum::shutdown`] stops the voter.
 //!
 //! A *broker* without the controller role runs an [`Observer`]. [`Observer::start`] keeps a copy of the log by fetching
 //! from a [`MetadataSource`], and [`Observer::watch`] returns the image.

@@ -41,7 +41,7 @@ impl MetadataLog {
         let config = LogConfig {
             segment_bytes: config.segment_bytes.into(),
             segment_ms: config.segment_ms,
-            // Records are deleted only when a snapshot contains them.
+            // Disable retention: records may be deleted only once a snapshot contains them.
             retention_bytes: -1,
             retention_ms: -1,
             ..LogConfig::default()
@@ -143,7 +143,7 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Deletes files that were marked for deletion long enough ago.
+    /// Removes the files of deleted segments whose deletion delay has passed.
     pub(crate) fn tick(&self, now: Timestamp) -> Result<(), LogError> {
         self.log.remove_due_files(now)?;
         Ok(())

@@ -232,7 +232,7 @@ impl MetadataStateMachine {
         })
     }
 
-    /// Returns the last applied entry with its log position and voters.
+    /// Returns the last applied entry's id, the log position after it, and the voters.
     pub(crate) fn mark(&self) -> &Mark {
         &self.mark
     }
@@ -325,7 +325,7 @@ impl MetadataStateMachine {
         log_end(&self.log, self.snapshots.latest())
     }
 
-    /// Flushes the log. Afterwards the journal may purge the applied entries.
+    /// Flushes the log. Afterwards the journal (openraft's log) may purge the applied entries.
     pub(crate) fn flush(&self) -> Result<(), StateMachineError> {
         Ok(self.log.flush()?)
     }

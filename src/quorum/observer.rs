@@ -30,7 +30,7 @@ use crate::start::StartError;
 use fetcher::Fetcher;
 use replica::LogReplica;
 
-/// The future of a [`MetadataSource`]'s response.
+/// The future that a [`MetadataSource`] method returns.
 pub type SourceFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
 /// Fetches metadata from the active controller.
@@ -66,7 +66,7 @@ pub struct ObserverConfig {
     pub node_id: NodeId,
     /// `metadata.log.dir`, or else the first of `log.dirs`. It must be formatted.
     pub dir: PathBuf,
-    /// The nodes of `controller.quorum.voters`, for `quorum-state`; empty if voters are dynamic.
+    /// The nodes of `controller.quorum.voters`, for the `quorum-state` file; empty if voters are dynamic.
     pub static_voters: Vec<NodeId>,
     /// Configuration of the metadata log.
     pub log: MetadataLogConfig,

@@ -28,7 +28,7 @@ impl ImagePublisher {
 
     /// Sets the listener. Returns the image that it starts with; the listener is called only for later images.
     pub(crate) fn subscribe(&self, state_machine: &Mutex<MetadataStateMachine>, on_applied: OnApplied) -> AppliedImage {
-        // The lock keeps entries from being applied meanwhile.
+        // Hold the lock until the listener is set, so that no entry is applied in between.
         let state_machine = state_machine.lock();
         let applied = state_machine.applied();
         *self.on_applied.lock() = Some((applied.end, on_applied));
@@ -40,9 +40,9 @@ impl ImagePublisher {
         self.images.subscribe()
     }
 
-    /// Publishes a new image. Must be called in the order of the images.
+    /// Publishes a new image. Images must be published in offset order.
     pub(crate) fn publish(&self, applied: AppliedImage) {
-        // Skip an image that was applied before the listener was set, but is published only now.
+        // Do not call the listener for an image that was applied before it subscribed and is published only now.
         if let Some((_, on_applied)) = self.on_applied.lock().as_mut().filter(|(after, _)| applied.end > *after) {
             on_applied(&applied);
         }

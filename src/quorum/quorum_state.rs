@@ -25,7 +25,7 @@ pub struct QuorumState {
     pub static_voters: Option<Vec<NodeId>>,
 }
 
-/// The JSON of both versions; fields that a version lacks are left out.
+/// The file's JSON, for data_version 0 and 1; fields that a version lacks are left out.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Json {
@@ -51,7 +51,7 @@ struct VoterJson {
 }
 
 impl QuorumState {
-    /// Reads the file; `None` if it does not exist. `InvalidData` if it is not in Kafka's format.
+    /// Reads the file. Returns `None` if it does not exist, and an `InvalidData` error if it is not in Kafka's format.
     pub fn read(dir: &Path) -> io::Result<Option<Self>> {
         let path = dir.join(FILE_NAME);
         match host::fs::read_to_string(&path) {

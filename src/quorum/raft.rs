@@ -131,7 +131,7 @@ pub(crate) fn members(voters: &[NodeId]) -> Members {
 }
 
 /// Returns openraft's configuration. openraft's own elections and heartbeats are disabled in favor of [`ElectionTimer`]
-/// and [`Heartbeats`], and it never purges the journal by itself. Its message timeouts have no effect; see
+/// and [`Heartbeats`], and openraft never purges the journal by itself. Its message timeouts have no effect; see
 /// [`runtime::Runtime`].
 pub(crate) fn settings(election: &ElectionConfig) -> Result<openraft::Config, String> {
     let heartbeat_interval = election.heartbeat_ms();

@@ -79,7 +79,8 @@ impl RaftInstance {
         let journal = task::blocking(move || {
             let mut state_machine = state_machine.lock();
             retired.store(true, Ordering::Release);
-            // A journal with entries of the leader's term already continues the leader's log.
+            // Skip the replacement if the journal (the Raft log) has entries of the leader's term: in that case it
+            // already matches the leader's log.
             if !journal.has_entries_since(&vote) {
                 state_machine.flush()?;
                 tracing::info!(log = mark.position.id().file_name(), "restarting with the leader's log");

@@ -24,7 +24,7 @@ pub enum Fetched {
         /// The end offset of that epoch in the leader's log.
         end: Offset,
     },
-    /// The requested records are only in a snapshot: fetch this one.
+    /// The requested records are no longer in the log. The reader must fetch this snapshot instead.
     Snapshot(SnapshotId),
 }
 
@@ -117,7 +117,7 @@ impl Quorum {
             state_machine.dir().to_owned()
         };
         debug_assert!(dir.ends_with(METADATA_DIR));
-        // Unless it is the latest snapshot, the file may have been deleted since the check above.
+        // An older snapshot may have been deleted since the check above, so treat a failure to open it as `NoSnapshot`.
         let file = host::fs::File::open_read(dir.join(id.file_name())).map_err(|_| FetchError::NoSnapshot)?;
         let failed = |error: std::io::Error| FetchError::Failed(error.to_string());
         let size = file.len().map_err(failed)?;

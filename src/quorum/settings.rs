@@ -61,7 +61,8 @@ impl ElectionConfig {
         pause_ms.saturating_mul(4).clamp(least, self.fetch_timeout_ms.max(least))
     }
 
-    /// Spread of the voters' election timers, if a majority responds within `round_trip_ms`.
+    /// The time span over which the voters' election timers are staggered, to avoid split votes. It grows with
+    /// `round_trip_ms`, the time that a majority takes to respond.
     pub(crate) fn spread_ms(&self, round_trip_ms: u64) -> u64 {
         let least = self.backoff_max_ms.clamp(10, 300);
         least.saturating_add(round_trip_ms.saturating_mul(4)).min(self.backoff_max_ms.max(least))
@@ -77,8 +78,8 @@ impl ElectionConfig {
         (self.leader_timeout_ms(0) / 2).min(200)
     }
 
-    /// Check quorum: how long a leader stays the active controller without responses from a majority. The timeout grows
-    /// with `round_trip_ms`, up to Kafka's value (`LeaderState.checkQuorumTimeoutMs`).
+    /// The check-quorum timeout: how long a leader stays the active controller without responses from a majority. The
+    /// timeout grows with `round_trip_ms`, up to Kafka's value (`LeaderState.checkQuorumTimeoutMs`).
     pub(crate) fn majority_ms(&self, round_trip_ms: u64) -> u64 {
         let least = (self.leader_timeout_ms(0) * 5 / 2).min(1_500);
         least.saturating_add(round_trip_ms.saturating_mul(4)).min((self.fetch_timeout_ms * 3 / 2).max(least))

@@ -46,7 +46,7 @@ pub(crate) enum Kind {
 }
 
 impl SnapshotId {
-    /// The bootstrap snapshot, which `format` writes for dynamic voters.
+    /// The bootstrap snapshot, which is written when storage is formatted for a dynamic quorum.
     pub const BOOTSTRAP: Self = Self { epoch: LeaderEpoch(0), end: Offset(0) };
 
     /// Returns the file name.

@@ -11,7 +11,7 @@ use crate::metadata_state_machine::{MetadataSnapshot, MetadataStateMachine};
 use crate::raft::Mark;
 use crate::snapshot::SUFFIX;
 
-/// A partly received snapshot. After a crash the next start removes its file.
+/// A partly received snapshot. A file that a crash leaves behind is removed at the next startup.
 pub(crate) struct SnapshotDownload {
     mark: Mark,
     path: PathBuf,
@@ -28,7 +28,7 @@ impl SnapshotDownload {
         Ok(Self { mark, path, file: Arc::new(file), received: 0 })
     }
 
-    /// Returns the entry and log position that the snapshot stands for.
+    /// Returns the Raft entry and the position in the metadata log at which the snapshot was taken.
     pub(crate) fn mark(&self) -> &Mark {
         &self.mark
     }

@@ -1,4 +1,5 @@
-//! Starts a voter from its disk: loads the log, the latest snapshot and the journal (`KafkaRaftClient.initialize`).
+//! Starts a voter from its disk: loads the metadata log, the latest snapshot and the journal of Raft entries
+//! (`KafkaRaftClient.initialize`).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -134,7 +135,7 @@ pub(crate) struct LoadedVoter {
 pub(crate) struct Replayed {
     pub(crate) image: Image,
     pub(crate) kraft_state: KraftState,
-    /// Offset of the VotersRecord; -1 if `format` wrote it.
+    /// Offset of the VotersRecord; -1 if `ottla format` wrote it.
     pub(crate) voters_offset: Offset,
     pub(crate) bytes: u64,
     pub(crate) last_timestamp: Timestamp,
@@ -152,7 +153,7 @@ pub(crate) struct VoterSet {
 }
 
 impl VoterSet {
-    /// Returns the voters for `quorum-state`, which names them only if they are static.
+    /// Returns the voters for the `quorum-state` file, which lists them only if they are static.
     pub(crate) fn static_ids(&self) -> Option<Vec<NodeId>> {
         self.dynamic.is_empty().then(|| self.ids.clone())
     }
@@ -214,18 +215,18 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
     }
     let metadata = dir.join(METADATA_DIR);
     if !host::fs::exists(&metadata) {
-        // Sync the parent too, or a power failure could lose the new directory with its votes and entries.
+        // Sync the parent too, or a power failure could lose the new directory with the votes and Raft entries in it.
         host::fs::create_dir_all(&metadata)?;
         host::fs::sync_dir(dir)?;
     }
     Ok((meta, metadata))
 }
 
-/// Reconciles the journal with the metadata log. Returns the journal, and the mark of the last entry whose records are
-/// all in the log. Truncates the records of a partly written entry from the log.
+/// Reconciles the journal with the metadata log. Returns the journal, and the mark (id and log position) of the last
+/// entry whose records are all in the log. Truncates the records of a partly written entry from the log.
 ///
 /// If Apache Kafka has written to the log in the meantime (the log has a newer epoch than the journal, or there is no
-/// journal), a new, unconfirmed journal starts at the log's end.
+/// journal), a new journal starts at the log's end. The log is then unconfirmed: its tail may not be committed.
 fn reconcile(
     config: &QuorumConfig,
     dir: &Path,
@@ -283,7 +284,7 @@ fn reconcile(
                 (mark.id, mark.position) = (Some(stored.entry.log_id), stored.after)
             }
             ApplyResult::Appended(_) => {
-                // The entry's records may be partly written.
+                // Only some of this entry's records may have reached the log, so truncate to where they start.
                 log.truncate(proposal.base, now)?;
                 break;
             }
@@ -336,7 +337,7 @@ fn replay(dir: &Path, log: &MetadataLog, latest: Option<SnapshotId>) -> Result<R
         *last_timestamp = batch.max_timestamp();
         metadata_state_machine::replay_record((offset, batch), entry, image, kraft_state, voters_offset, history)
     });
-    // Check the levels first: records of an unsupported level look corrupt.
+    // Check the feature levels before reporting a replay error: records of an unsupported level look corrupt.
     check_levels(image)?;
     replayed.bytes = bytes?;
     Ok(replayed)
@@ -360,14 +361,14 @@ fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &Mark) -> Re
     })
 }
 
-/// Returns the published state of an unconfirmed log: its latest snapshot.
+/// Returns the state to publish while the log's tail may be uncommitted: the state in the latest snapshot.
 fn unconfirmed(dir: &Path, latest: Option<SnapshotId>, replaces_log: bool) -> Result<Unconfirmed, StartError> {
     let image = Arc::new(replay_snapshot(dir, latest)?.image);
     let (end, epoch) = latest.map_or_else(Default::default, |id| (id.end, id.epoch));
     Ok(Unconfirmed { confirmed: AppliedImage { image, end, epoch }, replaces_log })
 }
 
-/// Rejects unsupported feature levels: the cluster may write records that require these levels at any time.
+/// Rejects unsupported feature levels: at any time, the cluster could write a record that this version cannot read.
 pub(crate) fn check_levels(image: &Image) -> Result<(), StartError> {
     for (feature, level) in &image.features {
         let max = Feature::named(feature).map_or(0, |known| known.max);
@@ -423,7 +424,7 @@ fn check_voters(config: &QuorumConfig, found: DirectoryId, kraft_state: &KraftSt
     let Some(own) = dynamic.iter_mut().find(|voter| voter.id == node) else {
         return Err(StartError::NotAVoter(node, ids));
     };
-    // The zero id stands for a voter from before directories had ids.
+    // Accept any directory if the recorded id is zero: such a voter predates directory ids.
     let expected = own.directory_id;
     if expected != found && !expected.is_zero() {
         return Err(StartError::OtherDirectory { node, expected, found });

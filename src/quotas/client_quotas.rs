@@ -78,8 +78,8 @@ impl ClientQuotas {
         self.limits = limits;
     }
 
-    /// Adds a value to the client's rate and returns the throttle time in milliseconds: 0 if the client is within its
-    /// quota or has no quota.
+    /// Records usage, such as bytes produced, in the client's rate. Returns the throttle time in milliseconds: 0 if the
+    /// client is within its quota or has no quota.
     pub fn record(&mut self, client: Client<'_>, value: f64, now: Timestamp) -> i64 {
         let window = self.window;
         self.with_rate(client, now, |rate, quota| {

@@ -35,8 +35,8 @@ pub struct MetricTags {
     pub client_id: Option<String>,
 }
 
-/// Returns the quota of a client, and the tags of its sensor. `quota_of` returns the quota of the entity with this user
-/// and this client id. The most specific entity that has a quota wins.
+/// Returns the quota of a client, and the tags of its sensor. `quota_of` returns the quota of the entity with a given
+/// user and client id. The most specific entity that has a quota wins.
 pub fn find_quota<'a>(
     client: Client<'a>,
     quota_of: impl Fn(EntityPart<'a>, EntityPart<'a>) -> Option<f64>,

@@ -61,7 +61,8 @@ impl Rate {
         }
     }
 
-    /// Returns the time in milliseconds after which the rate is within `quota` if nothing is added; 0 if it already is.
+    /// Returns how many milliseconds it takes the rate to fall to `quota` if nothing more is recorded; 0 if the quota
+    /// is not exceeded.
     pub fn throttle_ms(&mut self, quota: f64, window: Window, now: Timestamp) -> i64 {
         self.purge(window, now);
         let elapsed_ms = self.elapsed_ms(window, now);

@@ -22,7 +22,7 @@ const SWEEP_MS: i64 = 1_000;
 pub(crate) struct Sensors<S> {
     /// Each sensor, with the user whose request created it.
     sensors: BTreeMap<MetricTags, (S, String)>,
-    /// The number of these sensors for each user.
+    /// The number of sensors that each user's requests have created.
     by_user: BTreeMap<String, usize>,
     /// The sensor count that triggers the next sweep for idle sensors.
     sweep_at: usize,

@@ -22,7 +22,7 @@ fn part(text: &str) -> EntityPart<'_> {
 
 #[test]
 fn the_most_specific_quota_applies() {
-    // User, client id, and the shared sensor, most specific quota first.
+    // Each quota's user and client id, and the sensor that tracks usage under that quota. Most specific first.
     let entities = [
         ("alice", "app", "alice/app"),
         ("alice", "<default>", "alice/app"),
@@ -115,13 +115,13 @@ fn clients_cannot_fill_the_memory_with_client_ids() {
         assert_eq!(throttle_ms, if id < MAX_SENSORS { 10_000 } else { 0 }, "{id}");
     }
     assert_eq!(quotas.sensors(), MAX_SENSORS);
-    // By now, all sensors have been idle for a whole window.
+    // After a whole window, the idle sensors are dropped, which makes room for a new client id.
     assert_eq!(record(&mut quotas, MAX_SENSORS, Timestamp(11_000)), 10_000);
     assert_eq!(quotas.sensors(), 1);
 }
 
 #[test]
-fn partitions_take_tokens() {
+fn partition_mutations_are_limited_by_a_token_bucket() {
     let mut quotas = PartitionChangeQuotas::new(window());
     let quota_of = |user, client_id| (user == part("alice") && client_id == part("-")).then_some(2.0);
     let mut take = |partitions, strictness, ms| {

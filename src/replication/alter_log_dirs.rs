@@ -47,7 +47,7 @@ pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep
     }
     if let Some(newest) = future.latest_epoch() {
         let (epoch, upto) = match (current.end_of_epoch(newest), current.latest_epoch()) {
-            // The current log has lost this epoch and all later records.
+            // The current log was truncated to before this epoch, so compare with its latest epoch and end offset.
             ((_, Offset::NONE), Some(latest)) => (latest, end),
             ((_, Offset::NONE), None) if from == start => (newest, from),
             ((_, Offset::NONE), None) => return FutureLogStep::StartAt(start),
@@ -82,9 +82,9 @@ pub enum AssignedDirectory {
 pub enum PromotionStep {
     /// Continue to copy.
     Copy,
-    /// Report the target directory to the controller (AssignReplicasToDirs). The controller must know it before the
-    /// logs are replaced. Otherwise the controller would take the replica offline when the old directory fails, and not
-    /// when the new one does.
+    /// Report the target directory to the controller (AssignReplicasToDirs). The controller must know the target before
+    /// the current log is replaced. Otherwise the controller would take the replica offline when the old directory
+    /// fails, and not when the new one does.
     Assign,
     /// Wait for more records or for the metadata.
     Wait,

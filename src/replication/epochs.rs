@@ -7,7 +7,7 @@ use model::{LeaderEpoch, Offset};
 
 /// The start offset of each leader epoch in a log. Epochs and offsets both increase.
 ///
-/// Methods that return `bool` return true if the cache changed. The caller must then write the checkpoint.
+/// Mutating methods that return `bool` return true if the cache changed. The caller must then write the checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EpochCache {
     starts: BTreeMap<LeaderEpoch, Offset>,
@@ -143,7 +143,7 @@ impl EpochCache {
     pub fn to_checkpoint(&self) -> String {
         let mut text = format!("0\n{}\n", self.starts.len());
         for (epoch, start) in &self.starts {
-            // Writing to a String cannot fail.
+            // Ignore the result: writing to a String cannot fail.
             let _ = writeln!(text, "{epoch} {start}");
         }
         text

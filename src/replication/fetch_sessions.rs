@@ -7,7 +7,7 @@
 //!    top-level error of the response.
 //! 2. Read the [`FetchContext::partitions`] in the order given.
 //! 3. Pass their [`PartitionStatus`] to [`FetchSessions::finish`]. Its [`SessionResponse`] has the session id, and the
-//!    partitions that must be in the response. For a throttled response without partitions call
+//!    partitions that must be in the response. If the fetch is throttled, call
 //!    [`FetchSessions::finish_throttled`] instead.
 
 mod cache;
@@ -142,7 +142,7 @@ pub struct SessionResponse {
     pub include: Vec<bool>,
 }
 
-/// The fetch sessions of a broker. Each has its own lock, so that a fetch of very many partitions does not block
+/// The fetch sessions of a broker. Each session has its own lock, so that a fetch of many partitions does not block
 /// others.
 #[derive(Debug)]
 pub struct FetchSessions {

@@ -197,7 +197,7 @@ impl Follower {
                 self.state = FetchState::Fetching;
                 FollowerStep::Append
             }
-            // Follower truncation (`truncateOnFetchResponse`).
+            // Truncate to the offset where the logs diverge (`truncateOnFetchResponse`).
             PartitionResponse::Diverging { epoch, end } => {
                 let to = match end {
                     Offset::NONE => self.fetch_offset.min(log.end()),
@@ -215,7 +215,7 @@ impl Follower {
                 self.state = FetchState::Truncating;
                 FollowerStep::ListOffsets
             }
-            // This leader epoch is over. The metadata will name the new leader.
+            // This leader epoch is over, so stop fetching until the metadata has the new one.
             PartitionResponse::Failed(ErrorCode::FencedLeaderEpoch) => {
                 self.state = FetchState::Stopped;
                 FollowerStep::Stop
@@ -276,10 +276,10 @@ pub(crate) fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) ->
         return end.min(log.end());
     }
     match log.end_of_epoch(epoch) {
-        // This log has no end offset for `epoch`: all its epochs are older, or it has none.
+        // This log has no end offset for `epoch`: all its epochs are older, or it has none. Fall back to `end`.
         (_, Offset::NONE) => end.min(log.end()),
         (own, ours) if own == epoch => ours.min(end).min(log.end()),
-        // This log lacks `epoch`: truncate to the end of the epoch before it. The next round compares that epoch.
+        // This log lacks `epoch`: truncate to the end of the epoch before it. The next fetch checks that one.
         (_, ours) => ours.min(log.end()),
     }
 }

@@ -46,7 +46,7 @@ pub struct PartitionLeadership {
 
 /// Broker registrations from the metadata, which decide which replicas may join an ISR.
 pub trait BrokerView {
-    /// Returns the epoch of a broker's registration, if it is neither fenced nor in controlled shutdown.
+    /// Returns the epoch of a broker's registration, if the broker is neither fenced nor in controlled shutdown.
     fn active(&self, broker: NodeId) -> Option<BrokerEpoch>;
     /// Returns the epoch of a broker's registration, whatever its state.
     fn registered(&self, broker: NodeId) -> Option<BrokerEpoch>;
@@ -134,8 +134,8 @@ impl Leader {
     /// Applies a newer registration of the partition, in which this broker is still the leader; the leader epoch may be
     /// higher.
     ///
-    /// Ignores a partition epoch already known from an [`IsrChangeResult`]. Applying it again would drop an ISR change
-    /// sent since then, and the replica that the change adds would no longer hold back the high watermark.
+    /// Ignores a registration whose partition epoch is already known from an [`IsrChangeResult`]. Applying it would
+    /// drop any ISR change sent since, and a replica being added would no longer hold back the high watermark.
     pub fn on_metadata(
         &mut self,
         leadership: PartitionLeadership,

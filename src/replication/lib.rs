@@ -15,7 +15,7 @@
 //!   leader, and what to do with each partition of the response.
 //! - [`fetch_sessions`] is the broker's side of incremental fetch sessions (KIP-227, `FetchManager`).
 //! - [`throttle`] measures replication traffic against its quota (KIP-73, `ReplicationQuotaManager`).
-//! - [`alter_log_dirs`] lets a future log catch up with the current one, and decides on promotion (KIP-113,
+//! - [`alter_log_dirs`] lets a future log catch up with the current one, and decides when to swap them (KIP-113,
 //!   `ReplicaAlterLogDirsThread`).
 
 pub mod alter_log_dirs;

@@ -137,7 +137,7 @@ impl Producers {
 
     /// Checks that `batch` may be appended now. Call it under the lock of the log, before the write.
     ///
-    /// Batches without a producer id always pass. Those from replication do too, since the leader has checked them.
+    /// Batches without a producer id always pass. So do replicated batches, since the leader has checked them.
     pub fn check(
         &self,
         batch: &BatchInfo,
@@ -168,7 +168,8 @@ impl Producers {
                 let (id, sequence) = (batch.producer_id, batch.base_sequence);
                 return Err(ProducerError::Sequence { id, sequence, last: Sequence::NONE });
             }
-            // The producer is unknown, but an epoch below -1 is invalid (`ProducerAppendInfo.checkProducerEpoch`).
+            // Check an unknown producer against an empty entry, which rejects an epoch below -1
+            // (`ProducerAppendInfo.checkProducerEpoch`).
             None => ProducerStateEntry::default().check(batch, origin)?,
         }
         if origin == AppendOrigin::Client

@@ -10,7 +10,7 @@ use model::{NodeId, PartitionIndex, Timestamp};
 
 /// A rate in bytes per second over the most recent sample windows, and the quota that limits it.
 ///
-/// Bytes are counted after they were sent, so the quota holds on average. One response can exceed one second's quota,
+/// Bytes are counted after they are sent, so the quota holds on average. One response can exceed one second's quota,
 /// and then nothing more is sent until the average is below the quota.
 ///
 /// Call [`Throttle::record`] after each transfer for throttled replicas, and [`Throttle::free_at`] or
@@ -83,7 +83,8 @@ impl Throttle {
                 at = within;
                 break;
             }
-            // This sample expires before the average is within the quota.
+            // This sample expires before the average is within the quota, so continue from its expiry, without its
+            // bytes.
             total -= i128::from(sample.bytes);
             at = at.max(expiry);
         }
@@ -125,7 +126,8 @@ pub enum Throttled {
 }
 
 impl Throttled {
-    /// Parses the topic configuration for `broker`: `*`, or pairs of partition and broker id. Ignores anything else.
+    /// Parses a topic's list of throttled replicas, and keeps those on `broker`. The list is `*` or `partition:broker`
+    /// pairs; other entries are ignored.
     pub fn of(list: &[String], broker: NodeId) -> Self {
         let mut pairs = list.iter().map(|pair| pair.trim()).filter(|pair| !pair.is_empty()).peekable();
         match pairs.peek() {

@@ -20,7 +20,7 @@ pub use info::BatchInfo;
 pub enum AppendOrigin {
     /// A Produce request. Everything is validated.
     Client,
-    /// A coordinator of this broker: group, transaction and share state, and markers.
+    /// A coordinator of this broker: group, transaction and share state, and transaction markers.
     Coordinator,
     /// A follower's fetch. The leader has validated the batches: offsets are kept, and records are not read.
     Replication,
@@ -87,7 +87,8 @@ impl Default for Rules {
     }
 }
 
-/// Batches that may be appended. Base offsets and leader epochs are assigned by the log, unless the origin keeps them.
+/// Batches that passed validation. The log assigns base offsets and leader epochs, unless the [`AppendOrigin`] is one
+/// whose offsets are kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validated {
     /// The bytes to append: the original ones, unless the batch was patched or rebuilt. Whole batches only.

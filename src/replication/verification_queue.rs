@@ -8,7 +8,7 @@ use model::{ErrorCode, ProducerIdAndEpoch, TopicPartition};
 /// Once a request contains this many partitions, no more transactions are added to it.
 const MAX_PARTITIONS: usize = 10_000;
 
-/// A transaction to be verified, and its waiter.
+/// A transaction to be verified, and the waiter that receives the result.
 #[derive(Debug, PartialEq, Eq)]
 pub struct UnverifiedTransaction<W> {
     /// The transactional id.
@@ -91,7 +91,7 @@ mod tests {
         }
     }
 
-    /// Adds a transaction, and returns the rejected waiter.
+    /// Adds a transaction, and returns the waiter that was rejected as a result, if any.
     fn add(queue: &mut VerificationQueue<u32>, id: &str, epoch: i16, waiter: u32) -> Option<(u32, ErrorCode)> {
         let mut rejected = None;
         queue.add(transaction(id, epoch, waiter, 1), |waiter, error| rejected = Some((waiter, error)));
@@ -119,7 +119,7 @@ mod tests {
     fn a_transactional_id_is_queued_at_most_once() {
         let mut queue = VerificationQueue::default();
         assert_eq!(add(&mut queue, "a", 3, 1), None);
-        assert_eq!(add(&mut queue, "a", 3, 2), Some((1, ErrorCode::NetworkException)), "the client has retried");
+        assert_eq!(add(&mut queue, "a", 3, 2), Some((1, ErrorCode::NetworkException)), "a retry should evict waiter 1");
         assert_eq!(add(&mut queue, "a", 4, 3), Some((2, ErrorCode::InvalidProducerEpoch)));
         assert_eq!(add(&mut queue, "a", 3, 4), Some((4, ErrorCode::InvalidProducerEpoch)), "epoch 3 should be fenced");
         assert_eq!(waiters(&queue.next_request()), [3]);

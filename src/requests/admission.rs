@@ -56,9 +56,9 @@ fn is_long(api: ApiKey, entries: usize) -> bool {
         | ApiKey::DescribeProducers
         | ApiKey::DescribeTopicPartitions
         | ApiKey::DescribeTransactions
-        // Compiles a regular expression.
+        // ListTransactions may compile a regular expression.
         | ApiKey::ListTransactions
-        // Searches batches for a timestamp, and decompresses them.
+        // ListOffsets may decompress batches to search them for a timestamp.
         | ApiKey::ListOffsets => true,
         _ => entries > LONG_REQUEST_ENTRIES,
     }

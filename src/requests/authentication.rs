@@ -2,7 +2,7 @@
 //!
 //! The client chooses a mechanism with SaslHandshake. Then it sends the tokens of the mechanism: in SaslAuthenticate
 //! requests, or as frames without a header if it used SaslHandshake v0. Only ApiVersions may precede the
-//! handshake. A client renews an expiring session by re-authenticating. Once the session has expired, any other request
+//! handshake. A client renews an expiring session by re-authenticating. After expiry, any request but SaslHandshake
 //! closes the connection.
 
 use std::sync::Arc;
@@ -285,7 +285,7 @@ impl Handle<SaslAuthenticateRequest> for Authenticator {
         context: &Context,
         request: SaslAuthenticateRequest,
     ) -> HandlerResponse<SaslAuthenticateResponse, FileSlice> {
-        // Without an error the message is empty, not null.
+        // On success, keep the default error message, which is empty rather than null.
         let response = SaslAuthenticateResponse::default();
         match self.evaluate(&request.auth_bytes).await {
             Ok((token, lifetime_ms)) => {

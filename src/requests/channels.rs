@@ -10,7 +10,7 @@ use tls::{ClientTls, SharedConfig};
 use crate::sasl_listener::{SaslListener, kerberos_login, login_module};
 use crate::token_login::token_login;
 
-/// Returns the builder of this node's connections to the inter-broker listener of other brokers.
+/// Returns the channel builder for this node's connections to the inter-broker listener of other brokers.
 ///
 /// # Errors
 /// The TLS configuration is invalid; the SASL mechanism is not supported, or its `sasl.jaas.config` is missing or
@@ -19,7 +19,7 @@ pub fn inter_broker_channel(config: &SharedConfig) -> Result<ChannelBuilder, Str
     channel(config, &config.load().listeners.inter_broker, "sasl.mechanism.inter.broker.protocol")
 }
 
-/// Returns the builder of this node's connections to the controllers' listener.
+/// Returns the channel builder for this node's connections to the controller listener.
 ///
 /// # Errors
 /// As for [`inter_broker_channel`].
@@ -67,7 +67,7 @@ impl UserListener {
                     return Ok(Self { address, tls: tls()?, mechanisms });
                 }
             } else if protocol.has_tls() && !is_without_client_certificates(&current, name) {
-                // Not usable: the console would connect with this node's certificate, giving users the node's
+                // Skip this listener: the console would connect with this node's certificate, giving users the node's
                 // permissions.
                 is_open_to_all = false;
             } else if open.is_none() {
@@ -82,8 +82,8 @@ impl UserListener {
         !self.mechanisms.is_empty()
     }
 
-    /// Returns the builders of a user's connections: one for each mechanism, since the user may have credentials for
-    /// only one of them.
+    /// Returns the channel builders for a user's connections: one for each mechanism, since the user may have
+    /// credentials for only one of them.
     pub fn channels(&self, user: &str, password: &str) -> Vec<ChannelBuilder> {
         let login = |mechanism: &Mechanism| Login::Password {
             mechanism: *mechanism,

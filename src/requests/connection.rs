@@ -22,7 +22,7 @@ pub struct Connection {
     pub peer: PeerInfo,
     /// The latency histograms for the most recent request; `None` if that request is not measured.
     pub request_times: Option<Arc<RequestTimes>>,
-    /// The authentication of the client, on listeners with SASL.
+    /// The state of the client's SASL authentication; `None` on listeners without SASL.
     authenticator: Option<Box<Authenticator>>,
     /// True if the client's certificate cannot be mapped to a principal.
     is_rejected: bool,
@@ -45,7 +45,8 @@ impl Connection {
             }
         }
         let authenticator = protocol.has_sasl().then(|| {
-            // This can fail: the configuration was validated at startup, but may have changed since.
+            // The configuration was validated at startup, but may have changed since. If it is invalid now, fall back
+            // to empty SASL settings, with which no client can authenticate.
             let listener = SaslListener::new(config, &peer.listener);
             let listener = listener.inspect_err(|reason| error!(reason, "clients cannot authenticate"));
             Box::new(Authenticator::new(listener.unwrap_or_default(), store()))
@@ -155,7 +156,7 @@ fn log_unencodable(reason: &str) {
 fn to_net_chunks(chunks: Vec<Chunk<FileSlice>>) -> Vec<net::Chunk> {
     let chunks = chunks.into_iter().filter_map(|chunk| match chunk {
         Chunk::Bytes(bytes) => Some(net::Chunk::Bytes(bytes)),
-        // A slice without a file is empty.
+        // A slice without a file is empty, so `?` drops it.
         Chunk::Slice(FileSlice(slice)) => {
             Some(net::Chunk::File { file: slice.file?, position: slice.position, len: slice.len })
         }

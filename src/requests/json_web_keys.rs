@@ -45,8 +45,8 @@ struct Keys {
 impl JsonWebKeys {
     /// Fetches the keys if that is necessary to verify a token.
     ///
-    /// Clients wait only if the token's key is unknown. Stale keys are refreshed during one client's authentication,
-    /// while other clients keep using the cached keys.
+    /// If the token's key is unknown, the client waits for the fetch. If the keys are only stale, one client waits for
+    /// the refresh while the others keep using the cached keys.
     pub(crate) async fn prepare(&self, source: &KeySource, token: &str) {
         let Ok(header) = decode_header(token) else { return };
         let set = self.set(&source.url);
@@ -141,7 +141,7 @@ mod tests {
     const TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQogImh0dHA6Ly9leGFtcGxlLmNvbS9pc19yb290Ijp0cnVlfQ.cC4hiUPoj9Eetdgtv3hF80EGrhuB__dzERat0XF9g2VtQgr9PJbu3XOiZj5RZmh7AAuHIm4Bh-0Qc_lF5YKt_O8W2Fp5jujGbds9uJdbF9CUAr7t1dnZcAcQjbKBYNX4BAynRFdiuB--f_nZLgrnbyTyWzO75vRK5h6xBArLIARNPvkSjtQBMHlb1L07Qe7K0GarZRmB_eSN9383LcOLn6_dO--xi12jzDwusC-eOkHWEsqtFZESc6BfI7noOPqvhJ1phCnvWh6IeYI2w9QOYEUipUTI8np6LbgGY9Fs98rqVt5AXLIhWkWywlVmtVrBp0igcN_IoypGlUPQGe77Rw";
 
     #[tokio::test]
-    async fn keys_are_read_from_files_and_verify_signatures() {
+    async fn signatures_are_verified_with_keys_from_a_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let source = KeySource { url: format!("file://{}", file.path().display()), refresh_ms: 3_600_000 };
         let keys = JsonWebKeys::default();

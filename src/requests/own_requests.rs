@@ -8,7 +8,7 @@ use kafka_protocol::messages::ApiKey;
 use wire::client::ClientRequest;
 use wire::{Api, Context, Handle, HandlerResponse, Session};
 
-/// Returns the session of a node's requests to itself on one of its listeners.
+/// Returns the session for requests that a node sends to itself, as if they had arrived on `listener`.
 pub fn own_session(listeners: &Listeners, listener: &str) -> Arc<Session> {
     let protocol = listeners.protocol(listener);
     let session = Session::new(IpAddr::V4(Ipv4Addr::LOCALHOST), listener.into(), protocol);

@@ -135,7 +135,7 @@ impl SaslListener {
     }
 }
 
-/// The configuration key for the class that verifies clients. Custom Java classes cannot be loaded.
+/// The configuration key for the class that verifies client credentials. Custom Java classes cannot be loaded.
 const CALLBACK_HANDLER: &str = "sasl.server.callback.handler.class";
 
 fn callback_handler<'a>(config: &'a NodeConfig, listener: &str, mechanism: Mechanism) -> Option<&'a str> {
@@ -223,7 +223,7 @@ mod tests {
         let mut settings = preset::single_node();
         settings
             .insert("listener.security.protocol.map".into(), "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT".into());
-        // GSSAPI is the default of sasl.enabled.mechanisms.
+        // Leave `sasl.enabled.mechanisms` unset: it defaults to GSSAPI.
         let error = SaslListener::new(&NodeConfig::from_settings(settings).unwrap(), "PLAINTEXT").unwrap_err();
         assert_eq!(error.contains("--features gssapi"), !kerberos::IS_SUPPORTED, "{error}");
     }

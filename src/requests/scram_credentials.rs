@@ -31,7 +31,7 @@ pub fn describe_user_scram_credentials(
         let info = CredentialInfo::default().with_mechanism(*mechanism).with_iterations(record.iterations);
         credentials.entry(user).or_default().push(info);
     }
-    // How often the request names each user.
+    // Count how often the request names each user, to reject duplicates.
     let mut users: BTreeMap<String, usize> = BTreeMap::new();
     for user in request.users.iter().flatten() {
         *users.entry(user.name.to_string()).or_default() += 1;

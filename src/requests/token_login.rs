@@ -15,7 +15,7 @@ const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
 /// The configuration keys for a signed JWT assertion, the alternative to a client secret.
 const ASSERTIONS: [&str; 2] = ["assertion.file", "assertion.claim.iss"];
 
-/// Returns the login of this node on a listener.
+/// Returns the token source and refresh rules with which this node authenticates to other nodes on `listener`.
 ///
 /// # Errors
 /// A value is missing, invalid, or not supported.
@@ -48,7 +48,7 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
     Ok(TokenLogin::new(source, rules))
 }
 
-/// Returns the file or the authorization server in `sasl.oauthbearer.token.endpoint.url` (`DefaultJwtRetriever`).
+/// Returns the file or token endpoint named by `sasl.oauthbearer.token.endpoint.url` (`DefaultJwtRetriever`).
 fn source(config: &NodeConfig, listener: &str, options: &BTreeMap<String, String>) -> Result<TokenSource, String> {
     let text = |key: &str| oauthbearer_value(config, listener, key).and_then(Value::as_str);
     let url = text("token.endpoint.url").ok_or("sasl.oauthbearer.token.endpoint.url is not set")?;

@@ -11,7 +11,7 @@ use crate::scram::{MAX_ITERATIONS, MIN_ITERATIONS, SaltedPassword, ScramCredenti
 /// A SCRAM user that is created when the cluster is formatted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewUser {
-    /// The name.
+    /// The user name.
     pub name: String,
     /// The SCRAM mechanism.
     pub mechanism: ScramMechanism,

@@ -48,8 +48,8 @@ impl Rule {
         }
     }
 
-    /// Returns the line of the audit log for a decision by this rule, as in Apache Kafka. `request` is the name of the
-    /// API.
+    /// Returns the audit log line for a decision made by this rule, in Apache Kafka's format. `request` is the name of
+    /// the API.
     pub fn audit(
         &self,
         client: &Client,

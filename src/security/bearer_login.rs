@@ -161,7 +161,7 @@ impl TokenRequest {
         Self { authorization, body: format!("grant_type=client_credentials{}", scope.unwrap_or_default()) }
     }
 
-    /// Returns the token in the response (`JwtResponseParser`).
+    /// Extracts the token from the token endpoint's response (`JwtResponseParser`).
     ///
     /// # Errors
     /// The response contains no token.

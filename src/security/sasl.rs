@@ -67,7 +67,7 @@ impl AuthenticatedUser {
 /// The server's side of one authentication (`SaslServer`).
 #[derive(Debug)]
 pub enum SaslServer {
-    /// PLAIN, which has a single token.
+    /// PLAIN, which needs no state because the client sends only one message.
     Plain,
     /// SCRAM.
     Scram(scram::ScramServer),

@@ -26,7 +26,7 @@ const VERSION: &str = "0";
 /// Offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
 
-/// Why a checkpoint is unusable. The reader continues without it, at the cost of a longer recovery.
+/// Why a checkpoint is unusable. The caller continues without the checkpoint, at the cost of a longer recovery.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
     /// The file cannot be read or written.

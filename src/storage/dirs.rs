@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_can_be_locked_once() {
+    fn a_directory_stays_locked_until_the_last_clone_of_the_lock_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let lock = DirLock::acquire(dir.path()).unwrap();
         let other = lock.clone();

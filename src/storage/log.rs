@@ -83,14 +83,14 @@ pub struct Log {
     first_unstable: AtomicI64,
     recovery_point: AtomicI64,
     epochs: RwLock<EpochCache>,
-    /// `leader-epoch-checkpoint` is outdated. It is written before the first record of the newest epoch; until then it
-    /// lacks only epochs without records, which no replica needs.
+    /// True if `leader-epoch-checkpoint` is outdated. The file is written before the first record of the newest epoch;
+    /// until then it lacks only epochs without records, which no replica needs.
     epochs_unwritten: AtomicBool,
     writer: Mutex<Writer>,
     /// Held during a flush, and taken before `writer`: the recovery point must not move before a concurrent flush has
     /// finished.
     flushing: Mutex<()>,
-    /// A sealed segment has unsynced files, for example its indexes.
+    /// True if a sealed (no longer active) segment has unsynced files, for example its indexes.
     is_sealed_dirty: AtomicBool,
     /// The checkpoints of the log directory, and this log's key in them.
     checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
@@ -98,19 +98,19 @@ pub struct Log {
     truncations: AtomicU64,
     /// The offset up to which the log is compacted, or -1.
     cleaner_checkpoint: AtomicI64,
-    /// The cleaner checkpoint on disk is too high.
+    /// True if `cleaner_checkpoint` was lowered, so that the value on disk is too high.
     cleaner_checkpoint_lowered: AtomicBool,
     /// Incremented to abort the running compaction.
     cleaning_generation: AtomicU64,
-    /// A compaction is running.
+    /// True while a compaction is running.
     cleaning: AtomicBool,
-    /// A compaction failed on corrupt records; the cleaner skips this log until the broker restarts.
+    /// True if a compaction failed on corrupt records; the cleaner skips this log until the broker restarts.
     uncleanable: AtomicBool,
-    /// No compaction may run: the log is being copied to another log directory.
+    /// True while compaction is paused because the log is being copied to another log directory.
     cleaning_paused: AtomicBool,
     /// Sealed segments whose files are kept open for readers.
     recently_read: Mutex<Vec<Arc<Segment>>>,
-    /// Corruption has already been reported at error level.
+    /// True once corruption has been reported at error level.
     corruption_reported: AtomicBool,
     failure: OnceLock<Failure>,
 }
@@ -146,8 +146,8 @@ struct Writer {
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// True if the recovery point on disk must be lowered before the next roll. It covers the active segment, whose
-    /// indexes were rebuilt and are not synced yet.
+    /// True if the recovery point on disk must be lowered before the next roll, because it covers the active segment,
+    /// whose indexes were rebuilt and are not synced yet.
     is_limited: bool,
     closed: bool,
 }
@@ -218,7 +218,8 @@ impl Log {
             let log_end = self.log_end.read();
             self.high_watermark.fetch_max(offset.min(log_end.end).0, Ordering::AcqRel);
         }
-        // The writer lock is only needed while a transaction is open or its marker is not replicated yet.
+        // Update the first unstable offset. That takes the writer lock, so skip it unless a transaction is open or its
+        // marker is not replicated yet.
         if self.first_unstable.load(Ordering::Acquire) != i64::MAX {
             let mut writer = self.writer.lock();
             writer.producers.on_high_watermark(self.high_watermark());

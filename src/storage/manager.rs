@@ -113,11 +113,11 @@ struct Directory {
     /// True once all logs of the directory are loaded. Until then, a shutdown writes neither the checkpoints nor the
     /// clean shutdown marker.
     loaded: AtomicBool,
-    /// Logs were created or deleted since the directory was last synced.
+    /// True if logs were created or deleted since the directory was last synced.
     changed: AtomicBool,
-    /// A log was truncated below its cleaner checkpoint on disk.
+    /// True if a log was truncated below its cleaner checkpoint on disk.
     cleaner_checkpoint_stale: AtomicBool,
-    /// Logs were deleted, or moved from or to this directory: the checkpoints must be rewritten.
+    /// True if logs were deleted, or moved into or out of this directory: the checkpoints must be rewritten.
     checkpoints_stale: AtomicBool,
     checkpoints: Arc<DirCheckpoints>,
 }
@@ -236,10 +236,10 @@ impl LogManager {
     /// Decides whether an error affects one partition or the whole log directory.
     fn handle_error(&self, at: &TopicPartition, Hosted { log, dir }: &Hosted, error: &StorageError) {
         match error {
-            // The log was deleted meanwhile, or the broker is shutting down.
+            // Nothing to do: the log has been deleted, or the broker is shutting down.
             StorageError::Closed => {}
             StorageError::Corrupt(reason) => {
-                // Log the corruption only once: clients keep retrying the read.
+                // Log the corruption at error level only once: clients keep retrying the read.
                 if log.mark_corrupt() {
                     tracing::error!(
                         partition = %at, dir = %log.dir().display(), reason,

@@ -24,12 +24,12 @@ pub struct Problem {
     pub message: String,
 }
 
-/// The check of a log directory.
+/// A log directory that is being checked.
 #[derive(Debug)]
 pub struct LogDirCheck {
     /// The directories of the logs, except for deleted and stray ones.
     pub logs: Vec<PathBuf>,
-    /// The offset checkpoints that can be read, by name.
+    /// The offset checkpoints that could be read, each with its file name.
     checkpoints: Vec<(&'static str, Offsets)>,
 }
 

@@ -272,7 +272,7 @@ impl Client {
         if self.is_terminating {
             return Err(ErrorCode::InvalidRequest);
         }
-        // The first push may come early, because clients add jitter to it.
+        // Accept the first push after GetTelemetrySubscriptions at any time, because clients add jitter to it.
         let interval_ms = i64::from(self.subscription.interval_ms);
         let is_due =
             self.last_get > self.last_push || self.last_push.is_none_or(|last| now.ms_since(last) >= interval_ms);

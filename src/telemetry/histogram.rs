@@ -34,7 +34,7 @@ pub struct Summary {
     pub count: u64,
     /// Their sum.
     pub sum_ms: f64,
-    /// The recent [`QUANTILES`]; 0 without recent durations.
+    /// The [`QUANTILES`] over the current and the previous window; 0 if both are empty.
     pub quantiles_ms: [f64; QUANTILES.len()],
 }
 

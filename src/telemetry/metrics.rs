@@ -253,7 +253,7 @@ metrics! {
     Gauge BROKER_INFO "kafka_broker_info" "This broker, with its address.";
     Gauge TOPIC_PARTITIONS "kafka_topic_partitions" "Partitions of the topic. Reported by the leader of partition 0.";
     Gauge TOPIC_CURRENT_OFFSET "kafka_topic_partition_current_offset"
-        "End offset of the records that consumers can read. Reported by the leader, like all partition metrics.";
+        "High watermark of the partition. Reported by the leader, like all kafka_topic_partition_* metrics.";
     Gauge TOPIC_OLDEST_OFFSET "kafka_topic_partition_oldest_offset" "First offset of the partition.";
     Gauge TOPIC_LEADER "kafka_topic_partition_leader" "Id of the partition's leader.";
     Gauge TOPIC_REPLICAS "kafka_topic_partition_replicas" "Replicas of the partition.";
@@ -268,7 +268,7 @@ metrics! {
     Gauge GROUP_LAG "kafka_consumergroup_lag" "Distance from the committed offset to the end of the partition.";
     Gauge GROUP_LAG_SUM "kafka_consumergroup_lag_sum" "Sum of the group's lag in a topic.";
     Gauge GROUPS_OMITTED "ottla_consumergroups_omitted"
-        "Groups whose offsets and lag are not reported, because the page would be too large.";
+        "Groups whose offsets and lag are not reported, because the metrics page would be too large.";
 
     Counter PROCESS_CPU_SECONDS "process_cpu_seconds_total" "CPU time of the process, in seconds.";
     Gauge PROCESS_RESIDENT_MEMORY "process_resident_memory_bytes" "Resident memory of the process, in bytes.";

@@ -85,7 +85,7 @@ impl Family<'_> {
                 Kind::Gauge => "gauge",
                 Kind::Summary => "summary",
             };
-            // Writing to a string cannot fail.
+            // Ignore the result: writing to a string cannot fail.
             let _ = writeln!(self.page.text, "# HELP {0} {1}\n# TYPE {0} {kind}", self.name, self.help);
         }
     }
@@ -148,7 +148,7 @@ kafka_server_brokertopicmetrics_bytesin_total 0.5
     }
 
     #[test]
-    fn the_sum_of_all_topics_may_have_its_own_name() {
+    fn the_total_over_all_topics_may_have_its_own_name() {
         let lines = |naming| {
             let mut page = Page::new(naming);
             page.topic_family(&metrics::BYTES_IN, 3.0).add(&[("topic", "a")], 2.0);

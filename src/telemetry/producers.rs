@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 const MAX_PRODUCERS: usize = 50;
 /// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
-/// The length of a window, in milliseconds. Rates cover the current and the previous window.
+/// The length of the time windows in which writes are counted, in milliseconds. Rates cover the current and the
+/// previous window.
 const INTERVAL_MS: i64 = 30_000;
 
 /// The clients that write to a topic.

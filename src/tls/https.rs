@@ -75,7 +75,7 @@ mod tests {
                 let (mut client, _) = listener.accept().unwrap();
                 let read = client.read(&mut [0; 4_096]).unwrap();
                 assert!(read > 0);
-                // The client may disconnect early.
+                // Ignore write errors: the client disconnects once the body exceeds the size limit.
                 let _ = write!(client, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
             }
         })

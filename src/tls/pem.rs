@@ -7,7 +7,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";
 
-/// Returns the label and the content of each block; text around them is skipped. `None` if a block is malformed.
+/// Returns the label and decoded content of each PEM block, or `None` if a block is malformed. Skips any text outside
+/// the blocks.
 pub(crate) fn blocks(text: &str) -> Option<Vec<(&str, Vec<u8>)>> {
     let mut blocks = Vec::new();
     let mut rest = text;

@@ -69,7 +69,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         if is_altered || now >= self.next_check.load(Relaxed) {
             self.next_check.store(now + CHECK_INTERVAL_MS, Relaxed);
             let this = self.clone();
-            // Other handshakes continue with the current configuration meanwhile.
+            // Reload on the blocking pool, so that other handshakes can continue meanwhile.
             let _ = host::task::blocking(move || this.reload_if_changed()).await;
         }
         self.current.load().loaded.tls.clone()

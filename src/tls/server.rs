@@ -1,4 +1,4 @@
-//! The server's side: listeners with the security protocols SSL and SASL_SSL.
+//! The server side of TLS: listeners with the security protocols SSL and SASL_SSL.
 
 use std::io;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ fn read(settings: &Settings<'_>) -> Result<Loaded<ServerConfig>, TlsError> {
     let builder =
         ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&settings.protocols()?)?;
     let client_auth = match settings.config.listeners.protocol(settings.listener).has_sasl() {
-        // On SASL_SSL listeners, only a listener-prefixed `ssl.client.auth` requests a client certificate
+        // On SASL_SSL listeners, ignore `ssl.client.auth` unless it has the listener's prefix, as Kafka does
         // (`ChannelBuilders.create`).
         true => settings.config.own_listener_value(settings.listener, "ssl.client.auth").and_then(Value::as_str),
         false => settings.text("ssl.client.auth"),

@@ -35,7 +35,7 @@ impl KeyEntry {
         let Some(certificate) = self.chain.first().and_then(version_1) else {
             return Ok(Arc::new(CertifiedKey::from_der(self.chain, self.key, provider)?.into()));
         };
-        // rustls can present an X.509 version 1 certificate, but cannot parse it to compare the keys.
+        // rustls can present an X.509 version 1 certificate, but cannot parse it, so compare the public keys here.
         let key = provider.key_provider.load_private_key(self.key)?;
         let expected = certificate.tbs_certificate().subject_public_key_info().to_der().ok();
         if key.public_key().map(|found| found.to_vec()) != expected {

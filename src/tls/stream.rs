@@ -217,7 +217,7 @@ impl WriteHalf {
         Ok(written)
     }
 
-    /// Ends one direction of the connection or both, without waiting for the peer.
+    /// Shuts down one or both directions of the connection, without waiting for the peer.
     pub fn shutdown(&self, how: Shutdown) {
         if how != Shutdown::Read {
             self.close_notify();
@@ -227,7 +227,7 @@ impl WriteHalf {
 
     /// Sends the `close_notify` alert, which marks the end of the stream.
     pub(crate) fn close_notify(&self) {
-        // Skip the alert if a write is in progress: the peer could not parse it after a partial record.
+        // Skip the alert if a write is in progress: the peer cannot parse an alert that follows a partial record.
         if let Ok(_sending) = self.0.sending.try_lock() {
             self.0.tls.lock().send_close_notify();
             // Best effort, without blocking: the connection is closing anyway.

@@ -54,7 +54,7 @@ async fn key_stores_of_each_format_have_the_same_certificate() {
         assert_eq!(server.unwrap().certificate, None);
         let certificate = client.unwrap().certificate.unwrap();
         assert_eq!(certificate, std::fs::read(format!("{STORES}broker.der")).unwrap());
-        // As `X500Principal.getName` returns it.
+        // Expect the subject in the format of Java's `X500Principal.getName`.
         let name =
             "CN=broker\\, 1,OU=a\\+b,O=Org,L=Zurich,ST=ZH,C=CH,1.2.840.113549.1.9.1=#16066140622e6368,UID=u1,DC=ch";
         assert_eq!(distinguished_name(&certificate).unwrap(), name);
@@ -92,7 +92,7 @@ async fn certificates_are_required_and_verified() {
     let unknown = ClientTls::new(&config(&TRUST), "TLS").unwrap();
     assert!(connect(&server, &unknown, "localhost").await.0.is_err());
 
-    // Another certificate for the same name.
+    // The client must reject an untrusted certificate, even one for the right host name.
     let other = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let (key, chain) = (other.signing_key.serialize_pem(), other.cert.pem());
     let pem = [("ssl.keystore.type", "PEM"), ("ssl.keystore.key", &key), ("ssl.keystore.certificate.chain", &chain)];
@@ -207,7 +207,7 @@ async fn a_version_1_certificate_is_presented_but_not_accepted() {
 }
 
 #[tokio::test]
-async fn the_common_name_is_the_host_name_of_a_certificate_without_dns_names() {
+async fn the_host_is_matched_against_the_common_name_if_a_certificate_has_no_dns_names() {
     let stranger = ClientTls::new(&config(&TRUST), "TLS").unwrap();
     for (common_name, alternative_name, host, is_accepted) in [
         ("Broker.test", None, "broker.test", true),

@@ -82,8 +82,8 @@ impl<V: ?Sized> Verifier<V> {
             Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
             None => host.eq_ignore_ascii_case(&common_name),
         };
-        // rustls does not apply name constraints to common names, so a constrained CA could otherwise issue a
-        // certificate for any host.
+        // Reject the match if any CA has name constraints. rustls does not apply them to common names, so such a CA
+        // could otherwise issue a certificate for any host.
         let is_unconstrained = |issuer: &CertificateDer<'_>| {
             Certificate::from_der(issuer)
                 .is_ok_and(|it| matches!(it.tbs_certificate().get_extension::<NameConstraints>(), Ok(None)))

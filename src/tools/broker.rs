@@ -68,7 +68,7 @@ pub struct ListedBroker {
 /// Returns the registered brokers, sorted by their ids.
 ///
 /// # Errors
-/// The broker does not respond, or the client may not describe the cluster.
+/// The cluster does not respond, or the client may not describe the cluster.
 pub async fn brokers(cluster: &mut Cluster) -> Result<Vec<ListedBroker>, ToolError> {
     let request = DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
     let response = cluster.call(&request).await?;

@@ -58,7 +58,7 @@ impl Cluster {
         Self::open(options.bootstrap_server.clone(), channel).await
     }
 
-    /// Connects to the first reachable one of these `HOST:PORT` addresses.
+    /// Connects to the first reachable `HOST:PORT` in `addresses`.
     ///
     /// # Errors
     /// No broker is reachable, or the login is rejected.
@@ -247,8 +247,9 @@ async fn connect(host: &str, port: u16, channel: &ChannelBuilder) -> Result<Conn
         _ => ToolError::Connection(error.to_string()),
     })?;
     let negotiated = connection.negotiate(deadline).await;
-    negotiated
-        .map_err(|error| ToolError::Connection(format!("{host}:{port} does not respond as a broker: {error}")))?;
+    negotiated.map_err(|error| {
+        ToolError::Connection(format!("{host}:{port} did not respond like a Kafka broker: {error}"))
+    })?;
     Ok(connection)
 }
 

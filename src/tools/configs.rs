@@ -176,8 +176,8 @@ async fn get(cluster: &mut Cluster, resources: &[Resource], keys: &[String], all
     Ok(report(resources, described, is_shown))
 }
 
-/// Lists dynamic configurations only, not values from `server.properties`. Group configurations are omitted with Apache
-/// Kafka 4.0, which cannot list them.
+/// Lists dynamic configurations only, not values from `server.properties`. Apache Kafka 4.0 cannot list group
+/// configurations, so they are omitted for such a cluster.
 async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     let metadata = cluster.call(&MetadataRequest::default().with_topics(None)).await?;
     let topics = metadata.topics.iter().filter_map(|topic| topic.name.as_ref());

@@ -98,7 +98,7 @@ impl Run for ConsumeArgs {
                     }
                 })
                 .await?;
-            // It is not an error if the reader, such as `head`, closes the pipe early.
+            // Stop without an error if the reader, such as `head`, closes the pipe early.
             if !print(&out) || progress == Progress::Ended {
                 break;
             }

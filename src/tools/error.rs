@@ -33,7 +33,7 @@ pub enum ToolError {
 /// An error in JSON.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ErrorReport {
-    /// Kafka's name of the error, `INVALID_USAGE`, `CONNECTION_FAILED` or `LOGIN_FAILED`.
+    /// Kafka's name for the error, or one of `INVALID_USAGE`, `CONNECTION_FAILED` and `LOGIN_FAILED`.
     pub code: String,
     /// The explanation.
     pub message: String,

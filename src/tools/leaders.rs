@@ -186,7 +186,7 @@ async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicParti
     cluster.metadata(&request).await.map(drop)
 }
 
-/// Returns for each partition the offset of the first record with at least the given timestamp, in milliseconds since the
+/// Returns the offset of each partition's first record at or after the given timestamp, in milliseconds since the
 /// Unix epoch; -1 if there is none. The timestamp may also be [`EARLIEST`] or [`LATEST`].
 ///
 /// # Errors

@@ -161,7 +161,7 @@ async fn read(cluster: &mut Cluster, entity: &EntityArgs, is_strict: bool) -> Re
                 name: part.entity_name.as_ref().map(|name| name.to_string()),
             };
             let mut entity: Vec<EntityPart> = entry.entity.iter().map(part).collect();
-            // The user comes before the client id.
+            // Sort in descending order, so that `user` comes before `client-id`.
             entity.sort_by(|a, b| b.cmp(a));
             quotas.push(ListedQuota { entity, key: value.key.to_string(), value: value.value });
         }

@@ -17,7 +17,7 @@ pub struct Report {
 impl Report {
     /// Creates a report. `text` is the human-readable output; `json` must be an object.
     pub fn new<T: Serialize + JsonSchema>(text: impl Into<String>, json: &T) -> Self {
-        // Serialization fails only for maps with non-string keys.
+        // Ignore the error: serialization fails only for maps with non-string keys.
         let json = serde_json::to_value(json).unwrap_or_default();
         Self { text: text.into(), json, has_failures: false }
     }

@@ -25,7 +25,7 @@ pub enum Event {
     MarkersWritten(MarkerResults),
     /// The configuration has changed.
     Settings(Settings),
-    /// The partition is loaded. Sent once, before any request.
+    /// The coordinator's partition of the transactions topic has been loaded. Sent once, before any request.
     Loaded,
     /// The deadline returned by [`crate::Transactions::next_deadline`] has passed.
     Tick,
@@ -74,7 +74,7 @@ pub struct InitProducerId {
     pub id: TransactionalId,
     /// The transaction timeout, in milliseconds.
     pub timeout_ms: i32,
-    /// The client's current producer id and epoch, if it was initialized before (KIP-360).
+    /// The current producer id and epoch, if the client already has them (KIP-360).
     pub expected: Option<ProducerIdAndEpoch>,
 }
 

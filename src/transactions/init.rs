@@ -10,7 +10,7 @@ use crate::{
     Transactions,
 };
 
-/// The result of an InitProducerId request that is valid.
+/// What the producer gets in response to a valid InitProducerId request.
 enum Init {
     /// The next epoch of the producer id.
     NextEpoch,

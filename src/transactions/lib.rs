@@ -270,7 +270,7 @@ impl Transactions {
         }
         let mut seen = BTreeSet::new();
         for (to, request) in std::mem::take(&mut self.waiting) {
-            // An event changes each transactional id at most once.
+            // An event may change a transactional id only once, so handle its first request and fail the others.
             let is_first = request.id().is_none_or(|id| seen.insert(id.clone()));
             let error = match (has_ids, is_first) {
                 (true, true) => {
@@ -320,7 +320,7 @@ impl Transactions {
             return self.resume(id, transaction, out);
         }
         if transaction.start.plus_ms(transaction.timeout_ms.into()) > out.wall {
-            // Not timed out yet: the timer fired early because the wall clock was set back or an append was rejected.
+            // The timer fired early, because the wall clock was set back or an append was rejected. Set it again.
             return self.set_timeout(id, transaction, out);
         }
         if !self.fence(id, transaction, out) {

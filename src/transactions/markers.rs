@@ -1,4 +1,4 @@
-//! Markers that are being written (`TransactionMarkerChannelManager`).
+//! Writes transaction markers, and retries until every partition has one (`TransactionMarkerChannelManager`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ impl Markers {
 }
 
 impl Transactions {
-    /// Writes the markers of a transaction that ends now.
+    /// Writes markers to all partitions of a transaction that has just been prepared to commit or abort.
     pub(crate) fn write_all_markers(&mut self, id: &TransactionalId, ended: &Arc<Transaction>, out: &mut Decision) {
         self.markers.remove(id);
         self.write_markers(id, ended, out);

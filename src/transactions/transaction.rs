@@ -42,7 +42,7 @@ impl TransactionState {
         Self::CompleteAbort,
     ];
 
-    /// Returns the state with this number. Kafka also has numbers for two states that it never writes.
+    /// Returns the state with this number. Omits `Dead` and `PrepareEpochFence`, which Kafka never writes to the log.
     pub(crate) fn from_id(id: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|state| *state as i8 == id)
     }
@@ -108,8 +108,8 @@ impl TransactionVersion {
 pub struct Transaction {
     /// The producer id and epoch. In the prepared states, these are the values that the markers carry.
     pub producer: ProducerIdAndEpoch,
-    /// The epoch before the last bump, or -1. A client that missed the response with the new epoch may retry with this
-    /// one. Not stored in the log.
+    /// The epoch before the last bump, or -1. A client that missed the response with the new epoch may retry with the
+    /// old one. Not stored in the log.
     pub last_epoch: ProducerEpoch,
     /// The producer id before the last transition. Differs from the current id only after epoch exhaustion.
     pub previous_producer_id: ProducerId,

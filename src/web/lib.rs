@@ -177,7 +177,7 @@ pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
     let mut connections = host::task::JoinSet::new();
     let mut addresses = BTreeMap::<IpAddr, Weak<()>>::new();
     loop {
-        // The semaphore is never closed.
+        // Wait for a free connection slot. This cannot fail, because the semaphore is never closed.
         let Ok(slot) = slots.clone().acquire_owned().await else { return };
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
@@ -255,7 +255,7 @@ async fn respond(
 async fn compress(body: Bytes) -> Bytes {
     let compress = move || {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        // Writing to memory does not fail.
+        // Ignore the result: writing to memory cannot fail.
         let _ = encoder.write_all(&body);
         encoder.finish().unwrap_or_default()
     };

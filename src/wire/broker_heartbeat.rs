@@ -1,4 +1,4 @@
-//! BrokerHeartbeat versions 0 to 2. The codec crate does not yet support version 2, which adds cordoned log directories
+//! BrokerHeartbeat v0 to v2. The `kafka_protocol` crate does not yet support v2, which adds cordoned log directories
 //! (KIP-1066).
 
 use kafka_protocol::protocol::Request;

@@ -54,7 +54,7 @@ impl ClientRequest for ListConfigResourcesRequest {
     const VERSION: i16 = 0;
     const RESPONSE_SHAPE: &'static Shape = &tool_response_shapes::ListConfigResources;
 
-    /// Prefers version 1: version 0, the only one in Apache Kafka 4.0, lists only client metrics resources.
+    /// Prefers v1, because v0, the only one in Apache Kafka 4.0, lists only client metrics resources.
     fn version(&self) -> i16 {
         1
     }
@@ -207,8 +207,8 @@ pub fn decode_forwarded_response<R: ClientRequest>(
     decode_response::<R>(frame, context.version(), context.correlation_id())
 }
 
-/// Decodes the response to a request that was sent in `version`. The frame has no length prefix, and the records of the
-/// response are slices of it.
+/// Decodes the response to a request that was sent in `version`. `frame` excludes the length prefix. Records in the
+/// response are slices of `frame`, not copies.
 ///
 /// # Errors
 /// The response is malformed, or its correlation id does not match the request.

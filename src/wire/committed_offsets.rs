@@ -1,5 +1,5 @@
-//! OffsetCommit and OffsetFetch. The codec crate does not yet support version 10 requests, which identify topics by id
-//! (KIP-848).
+//! OffsetCommit and OffsetFetch. The codec (`kafka-protocol`) does not yet support v10 requests, which identify topics
+//! by id (KIP-848).
 
 use anyhow::Result;
 use bytes::{Bytes, BytesMut};
@@ -17,16 +17,16 @@ use crate::schema::Message as _;
 
 const NEWEST_IN_CODEC: i16 = 9;
 
-/// OffsetCommit versions 2 to 10.
+/// OffsetCommit v2 to v10.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetCommit(pub OffsetCommitRequest);
 
-/// OffsetFetch versions 1 to 10.
+/// OffsetFetch v1 to v10.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetFetch(pub OffsetFetchRequest);
 
 schema! {
-    /// OffsetCommit version 10.
+    /// OffsetCommit v10.
     message CommitById key 8, versions 10-10, flexible 8+ {
         group_id: String, 10+;
         generation_id_or_member_epoch: i32, 10+, default -1, ignorable true;
@@ -49,7 +49,7 @@ schema! {
         committed_metadata: Option<String>, 10+;
     }
 
-    /// OffsetFetch version 10.
+    /// OffsetFetch v10.
     message FetchById key 9, versions 10-10, flexible 6+ {
         groups: Vec<FetchGroup>, 10+;
         require_stable: bool, 10+;
@@ -225,8 +225,9 @@ mod tests {
         let request = OffsetCommit(OffsetCommitRequest::default().with_topics(vec![topic]));
         let mut bytes = BytesMut::new();
         request.encode(&mut bytes, 10).unwrap();
-        // Group, generation, member, no instance, one topic: id, one partition: index, offset, epoch, metadata, tags;
-        // tags; tags.
+        // `head` holds the group id, generation, member id, null instance id and topic count. `tail` holds the
+        // partition count, the partition's index, offset, epoch and metadata, and the empty tagged fields of the
+        // partition, the topic and the request.
         let head: &[u8] = &[1, 0xff, 0xff, 0xff, 0xff, 1, 0, 2];
         let tail: &[u8] = &[2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 42, 0xff, 0xff, 0xff, 0xff, 1, 0, 0, 0];
         assert_eq!(bytes[..], [head, id.as_bytes(), tail].concat());

@@ -27,7 +27,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// Returns the context of a request with this header in a session.
+    /// Creates the context of a request from its header and its client's session.
     pub fn new(header: Header, session: Arc<Session>) -> Self {
         Self { header, session }
     }
@@ -69,8 +69,8 @@ impl Context {
         self.header.correlation_id
     }
 
-    /// Returns whether this is an ApiVersions request in an unsupported version: the response is UNSUPPORTED_VERSION in
-    /// version 0 (KIP-511).
+    /// Returns whether this is an ApiVersions request in an unsupported version: it gets a v0 response with
+    /// UNSUPPORTED_VERSION (KIP-511).
     pub fn is_unknown_api_versions(&self) -> bool {
         self.header.is_unknown_api_versions
     }
@@ -182,7 +182,7 @@ impl Context {
     }
 
     /// Returns whether partition leaders add their partitions to the client's transaction (Produce v12, TxnOffsetCommit
-    /// v5; transaction version 2 of KIP-890). Older clients do so themselves.
+    /// v5; transaction version 2 of KIP-890). Older clients add the partitions themselves.
     pub fn lets_leaders_add_partitions(&self) -> bool {
         match self.key() {
             ApiKey::Produce => self.version() >= 12,
@@ -291,8 +291,8 @@ impl Context {
         self.version() >= 4
     }
 
-    /// EndTxn: returns whether the client supports transaction version 2, which increments the epoch with every
-    /// transaction (v5, KIP-890).
+    /// EndTxn: returns whether the client supports transaction version 2, which increments the producer epoch with
+    /// every transaction (v5, KIP-890).
     pub fn knows_transaction_version_2(&self) -> bool {
         self.version() >= 5
     }

@@ -1,5 +1,5 @@
-//! Encodes Fetch responses (versions 4 to 18) for zero-copy transfer: the records stay in their files. This is the only
-//! hand-written encoder for a message that the codec crate supports.
+//! Encodes Fetch v4 to v18 responses for zero-copy transfer: the records stay in their files. This is the only
+//! hand-written encoder for a message that the `kafka-protocol` crate supports.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, TopicId, TopicName};
@@ -94,7 +94,7 @@ pub fn encode<S: Slice>(context: &Context, response: Response<S>) -> Vec<Chunk<S
         total: 0,
         version: context.version(),
     };
-    out.bytes.put_i32(0); // The length, set at the end.
+    out.bytes.put_i32(0); // Placeholder for the frame length, which `finish` fills in.
     out.bytes.put_i32(context.correlation_id());
     out.tags(0); // The header's tagged fields: the header is flexible whenever the body is.
     out.bytes.put_i32(0); // Throttle time.
@@ -219,7 +219,7 @@ impl<S: Slice> Writer<S> {
             }
             content.put_u8(0);
         }
-        self.bytes.put_slice(&[1, 0]); // One tag, number 0.
+        self.bytes.put_slice(&[1, 0]); // One tagged field, with tag 0 (NodeEndpoints).
         varint(&mut self.bytes, content.len() as u32);
         self.bytes.put_slice(&content);
     }

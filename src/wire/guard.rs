@@ -8,7 +8,7 @@ mod invalid_utf8;
 
 pub use invalid_utf8::replace_invalid_utf8;
 
-/// Why a request or response is malformed. Its connection is closed.
+/// Why a request or response is malformed. The connection that it arrived on is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// A length, a string or an array extends beyond the end of the frame.
@@ -29,7 +29,7 @@ pub enum Malformed {
 }
 
 /// Maximum number of entries (array elements and tagged fields) in a request. An entry of a few bytes on the wire takes
-/// hundreds in memory.
+/// hundreds of bytes in memory.
 pub const MAX_ENTRIES: usize = 250_000;
 
 /// Maximum length of a string in bytes. As in Kafka, it also applies to compact strings, whose prefix could hold more.
@@ -83,7 +83,7 @@ macro_rules! shapes {
 
 macro_rules! fields {
     ([$($done:tt)*]) => { &[$($done)*] };
-    // Versions first (`3+` or `3-12`), an optional tag; then the type.
+    // Parse a field's name, versions (`3+` or `3-12`) and optional tag. The `@kind` rules then parse its type.
     ([$($done:tt)*] $name:tt $from:literal + $(tag $tag:literal)? : $($rest:tt)*) => {
         $crate::guard::fields!(@kind [$($done)*] ($from, i16::MAX, [$($tag)?]) $($rest)*)
     };
@@ -232,7 +232,7 @@ impl Walk<'_> {
             Kind::Blob => self.length(true)?.map_or(Ok(()), |n| self.skip(n)),
             Kind::ArrayOf(element) => {
                 let length = self.length(true)?.unwrap_or(0);
-                // Every element has at least one byte.
+                // Every element takes at least one byte, so reject a count that exceeds the remaining bytes.
                 if length > self.rest.len() {
                     return Err(Malformed::Truncated);
                 }
@@ -289,7 +289,7 @@ mod tests {
         // Metadata v1: an array of 2^31-1 topics, announced in four bytes.
         assert_eq!(check(&request_shapes::Metadata, 1, &[0x7f, 0xff, 0xff, 0xff]), Err(Malformed::Truncated));
         assert_eq!(check(&request_shapes::Metadata, 1, &[0xff, 0xff, 0xff, 0xfe]), Err(Malformed::Length));
-        // v9, compact: five bytes of length.
+        // Metadata v9: the array length is a varint, here of five bytes.
         assert_eq!(check(&request_shapes::Metadata, 9, &[0xff, 0xff, 0xff, 0xff, 0x0f, 0]), Err(Malformed::Truncated));
         assert_eq!(check(&request_shapes::Metadata, 9, &[0xff, 0xff, 0xff, 0xff, 0xff, 1]), Err(Malformed::Length));
     }

@@ -1,5 +1,5 @@
-//! DescribeLogDirs versions 1 to 5. The codec crate does not yet support version 5, which reports cordoned directories
-//! (KIP-1066).
+//! DescribeLogDirs v1 to v5. The codec crate (`kafka_protocol`) does not yet support v5, which reports cordoned
+//! directories (KIP-1066).
 
 use anyhow::{Result, bail};
 
@@ -133,7 +133,8 @@ mod tests {
         let mut bytes = BytesMut::new();
         response.encode(&mut bytes, 5).unwrap();
         assert_eq!(bytes.len(), response.compute_size(5).unwrap());
-        // Throttle, error, one result: error, empty path, no topics, total, usable, cordoned, tags; tags.
+        // The expected fields: throttle time, error code, one result (error code, empty path, no topics, total bytes,
+        // usable bytes, cordoned flag, no tagged fields), no tagged fields.
         let expected = [[0; 6].as_slice(), &[2, 0, 0, 1, 1, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 5, 1, 0, 0]];
         assert_eq!(bytes[..], expected.concat());
     }

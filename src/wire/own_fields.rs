@@ -11,7 +11,7 @@ use model::Timestamp;
 use crate::schema;
 use crate::schema::Message;
 
-/// The unknown tagged fields of a message, as the codec crate stores them.
+/// The unknown tagged fields of a message, as the `kafka-protocol` crate stores them.
 pub type TaggedFields = BTreeMap<i32, Bytes>;
 
 /// A message that is sent as a tagged field.
@@ -102,7 +102,7 @@ pub fn is_requested<T: OwnField>(fields: &TaggedFields) -> bool {
 /// Adds `value` to the fields of a response.
 pub fn insert<T: OwnField>(fields: &mut TaggedFields, value: &T) {
     let mut bytes = BytesMut::new();
-    // Encoding fails only for strings over the protocol's length limit, and callers truncate their strings.
+    // Omit the field if encoding fails. Only an overlong string can cause that, and callers truncate their strings.
     if value.encode_body(&mut bytes, 0).is_ok() {
         fields.insert(T::TAG, bytes.freeze());
     }

@@ -56,7 +56,7 @@ pub trait Message: Value + Default {
         self.encode(out, Encoding::version(&Self::LAYOUT, version).ok_or(EncodeError::Version(version))?)
     }
 
-    /// Decodes the body at `version` from the front of `input`, and leaves the bytes after it there.
+    /// Decodes the body at `version` from the front of `input`, and leaves any remaining bytes in `input`.
     ///
     /// Allocates at most a small multiple of the actual input size, whatever the length fields claim.
     fn decode_body(input: &mut Bytes, version: i16) -> Result<Self, DecodeError> {

@@ -157,11 +157,11 @@ where
     let layout = context.version().min(newest_layout);
     let (api, is_unknown) = (context.key(), context.is_unknown_api_versions());
     let size = context.header_size() + body.len();
-    // Skip the check for an unsupported ApiVersions version: the layout of its body is unknown.
+    // Validate the length fields, except in an unsupported version of ApiVersions, whose layout is unknown.
     let entries = if is_unknown { 0 } else { guard::check(context.shape(), context.version(), &body)? };
     let work = async move {
         let request = if is_unknown {
-            // Ignore the body and decode an empty version 0 request.
+            // Ignore the body and decode an empty ApiVersions v0 request.
             R::decode(&mut Bytes::new(), 0)
         } else {
             R::decode(&mut body.clone(), layout).or_else(|error| {

@@ -105,8 +105,8 @@ pub fn encode_principal(session: &Session) -> Result<Bytes, String> {
     Ok(bytes.freeze())
 }
 
-/// Decodes the principal of an Envelope, and whether it was authenticated with a delegation token; `None` if it is
-/// malformed or has an unknown version.
+/// Decodes the principal of an Envelope, and whether it was authenticated with a delegation token. Returns `None` if
+/// the data is malformed or has an unknown version.
 pub fn decode_principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool)> {
     if bytes.try_get_i16().ok()? != 0 {
         return None;

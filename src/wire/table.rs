@@ -22,7 +22,7 @@ pub struct Api {
 }
 
 impl Api {
-    /// Returns the oldest version that ApiVersions reports. For Produce this is 0 although versions 0 to 2 were
+    /// Returns the oldest version that ApiVersions reports. For Produce this is 0 although v0 to v2 were
     /// removed: librdkafka would otherwise not compress (KIP-896, `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`).
     pub fn advertised_min(&self) -> i16 {
         if self.key == ApiKey::Produce { 0 } else { self.min }
@@ -45,7 +45,7 @@ pub struct Header {
     pub is_unknown_api_versions: bool,
 }
 
-/// Why a request header is rejected. Its connection is closed.
+/// Why a request header is rejected. The node then closes the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
     /// The frame ends inside its header, or the header has too many tagged fields.
@@ -77,7 +77,7 @@ impl Header {
         if !is_supported && !is_unknown_api_versions {
             return Err(HeaderError::UnknownVersion { key: api.key, version });
         }
-        // The client id is never a compact string, even in flexible headers, so that any broker can read it.
+        // Read a 16-bit length: the client id is never a compact string, even in flexible headers.
         let client_id = match frame.try_get_i16().map_err(short)? {
             ..0 => None,
             length => {
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn the_tagged_fields_of_a_header_are_limited() {
-        // 2^18 empty fields of two bytes each.
+        // The header has 2^18 empty tagged fields of two bytes each, which is more than `MAX_ENTRIES`.
         let frame: Vec<u8> = [vec![0, 18, 0, 3, 0, 0, 0, 9, 0, 0, 0x80, 0x80, 0x10], vec![0; 2 << 18]].concat();
         assert_eq!(Header::decode(APIS, &mut Bytes::from(frame)).unwrap_err(), HeaderError::Malformed);
     }

@@ -31,7 +31,7 @@ mod tests {
 
     #[test]
     fn malformed_sequences_are_replaced_as_in_java() {
-        // Checked with Java 17.
+        // The expected strings were checked against Java 17.
         for (bytes, text) in [
             (&b"plain"[..], "plain"),
             (b"a\xffb", "a\u{fffd}b"),

@@ -9,8 +9,8 @@ use kafka_protocol::protocol::{Encodable, HeaderVersion};
 use crate::serve::encode_response;
 use crate::{Chunk, Context, EncodedResponse, HandlerResponse, Slice};
 
-/// Returns the throttle time of a request. Called once, when the response is ready. The argument is false if the client
-/// expects no response (`acks=0`).
+/// A callback that returns the throttle time of a request. Called once, when the response is ready. The argument is
+/// false if the client expects no response (`acks=0`).
 pub type ThrottleTime = Box<dyn FnOnce(bool) -> Duration + Send>;
 
 /// Sets `throttle_time_ms` in a response. The codec omits the field in versions that lack it.
@@ -66,7 +66,8 @@ pub fn forwarded_throttle_time(context: &Context, response: &[u8]) -> Duration {
     if !matches!(key, ApiKey::CreateTopics | ApiKey::DeleteTopics | ApiKey::CreatePartitions) {
         return Duration::ZERO;
     }
-    // `throttle_time_ms` is the first field after the header in all versions of these APIs.
+    // `throttle_time_ms` is the first field after the header in all versions of these APIs. Skip the correlation id
+    // and, in a flexible header, the tagged field count.
     let start = 4 + usize::from(key.response_header_version(context.version()) > 0);
     let ms = response.get(start..).and_then(|body| body.first_chunk()).map_or(0, |ms| i32::from_be_bytes(*ms));
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))

@@ -1,5 +1,5 @@
-//! WriteTxnMarkers versions 1 and 2: a transaction coordinator ends transactions on the partitions of other brokers.
-//! The codec crate does not yet support version 2, which adds the transaction version (KIP-1228).
+//! WriteTxnMarkers v1 and v2: a transaction coordinator ends transactions on the partitions of other brokers.
+//! The codec (`kafka-protocol`) does not yet support v2, which adds the transaction version (KIP-1228).
 
 use kafka_protocol::protocol::Request;
 use model::{PartitionIndex, ProducerEpoch, ProducerId, TopicName};

@@ -58,7 +58,7 @@ fn start(dir: &Path, name: &str) -> Result<Process> {
     Process::start(java, &dir.join(name))
 }
 
-/// Creates the connector over HTTP, as soon as the worker accepts it.
+/// Creates the connector over HTTP, retrying until the worker accepts the request.
 fn create_connector(worker: &Process, port: u16, dir: &Path, topic: &str) -> Result<()> {
     let body = json!({ "name": topic, "config": {
         "connector.class": "org.apache.kafka.connect.file.FileStreamSourceConnector",

@@ -1,5 +1,5 @@
 //! Spring, Flink and Quix Streams applications that copy a topic and inject random failures. The copy must have
-//! every record once, in order.
+//! every record exactly once, in order.
 
 use std::process::Command;
 use std::time::Duration;

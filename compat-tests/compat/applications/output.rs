@@ -29,7 +29,7 @@ pub fn committed(address: &str, topic: &str) -> Result<Vec<OutputRecord>> {
     let text = programs::kcat(address, &[&args[..], &isolation].concat(), b"")?.ok()?;
     let read = |line: &str| -> Result<OutputRecord> {
         let mut parts = line.splitn(3, '\t');
-        let mut next = || parts.next().with_context(|| format!("kcat printed {line:?}"));
+        let mut next = || parts.next().with_context(|| format!("too few fields in kcat's output: {line:?}"));
         Ok(OutputRecord { partition: next()?.parse()?, key: next()?.to_owned(), value: next()?.to_owned() })
     };
     text.lines().map(read).collect()
@@ -64,7 +64,7 @@ pub fn check_numbers(address: &str, topic: &str, partitions: i32, count: usize) 
     Ok(())
 }
 
-/// Waits until a topic has at least this many committed records. `check` runs between polls, and should fail if the
+/// Waits until a topic has at least `count` committed records. `check` runs between polls, and should fail if the
 /// application has died.
 ///
 /// # Errors

@@ -1,4 +1,4 @@
-//! The applications' programs: pinned versions from their registries, built once into the cache.
+//! Commands that run the test applications. Each is built once, with pinned dependencies, and then cached.
 
 use std::path::Path;
 use std::process::Command;
@@ -64,7 +64,7 @@ fn maven(name: &str, files: &[File]) -> Result<Command> {
     })?;
     let mut java = Command::new("java");
     java.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
-        // Flink serializes classes of the JDK by reflection.
+        // Open these JDK packages, because Flink serializes their classes by reflection.
         .args(["--add-opens=java.base/java.util=ALL-UNNAMED", "--add-opens=java.base/java.lang=ALL-UNNAMED"])
         .args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"])
         .arg(format!("{}:{}/libs/*", here.display(), here.display()))

@@ -1,4 +1,4 @@
-//! Trogdor's transactional producer, with a commit after every 50 records.
+//! Runs the transactional producer of Trogdor, Kafka's test framework, with a commit after every 50 records.
 
 use std::time::Duration;
 
@@ -40,6 +40,6 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let status = agent.wait(TIMEOUT);
     ensure!(status.is_some_and(|it| it.success()), "the agent ended with {status:?}:\n{}", agent.log_tail());
     let committed = output::committed(&target.address, &topic)?.len();
-    ensure!(committed == RECORDS, "{committed} of {RECORDS} records are committed");
+    ensure!(committed == RECORDS, "expected {RECORDS} committed records, found {committed}");
     Ok(String::new())
 }

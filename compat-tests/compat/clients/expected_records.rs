@@ -11,7 +11,7 @@ const CODECS: &[&str] = &["none", "gzip", "snappy", "lz4", "zstd"];
 /// Batches with fewer bytes of keys and values than this may get larger when compressed.
 const INCOMPRESSIBLE: usize = 100;
 
-/// A record as defined by the contract (`clients/README.md`).
+/// A record that a scenario must produce, as specified in `clients/README.md`.
 #[derive(Debug, Default)]
 struct Expected {
     key: Option<Vec<u8>>,
@@ -19,7 +19,8 @@ struct Expected {
     headers: Vec<(&'static str, &'static [u8])>,
 }
 
-/// Compares the stored records of the client's topic, partition by partition, with the contract.
+/// Compares the stored records of the client's topic, partition by partition, with those that the scenario must
+/// produce.
 ///
 /// # Errors
 /// The stored records differ.
@@ -27,7 +28,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
     let check_only = |partition, expected: &[Expected]| check_only(stored, partition, expected);
     match scenario {
         "headers" => {
-            // kcat takes headers from its command line, which cannot contain a zero byte.
+            // Expect no zero byte from kcat: it takes headers from its command line, which cannot contain one.
             let bytes: &'static [u8] = if client.name == "kcat" { &[0xff, 0x80] } else { &[0, 0xff, 0x80] };
             let headers: [(_, &[u8]); 4] = [("a", b"1"), ("b", b"two"), ("bytes", bytes), ("empty", b"")];
             let with = |it| Expected { headers: headers.into(), ..it };
@@ -54,7 +55,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
         "time" => {
             check_only(0, &numbered(0..3))?;
             let times: Vec<i64> = records(stored, 0).map(|it| it.timestamp).collect();
-            let first = times.first().context("no record")?;
+            let first = times.first().context("partition 0 has no records")?;
             let since: Vec<i64> = times.iter().map(|time| time - first).collect();
             ensure!(since == [0, 1000, 2000], "wrong timestamps: {since:?} ms after the first record");
             Ok(())
@@ -72,7 +73,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
         }
         "idempotent" => {
             check_only(0, &numbered(0..500))?;
-            let batches = stored.first().context("no partition")?;
+            let batches = stored.first().context("the topic has no partitions")?;
             let id = batches.first().map_or(-1, |batch| batch.producer.id);
             ensure!(id >= 0, "the batches have no producer id");
             for batch in batches {
@@ -86,7 +87,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
             }
             Ok(())
         }
-        "transactions" => transactions(stored.first().context("no partition")?),
+        "transactions" => transactions(stored.first().context("the topic has no partitions")?),
         "reconnect" => check_only(0, &numbered(0..20)),
         name if CODECS.contains(&name) => {
             check_only(1, &numbered(0..200))?;

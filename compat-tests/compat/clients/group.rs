@@ -64,7 +64,7 @@ impl GroupScenario<'_> {
             self.wait_for_commit(&mut connection, &ends)?;
         }
         first.resume()?;
-        let read_by_first = positions(&first.end().context("the member that leaves")?)?;
+        let read_by_first = positions(&first.end().context("the first member did not exit cleanly")?)?;
         self.wait_for_assignment(&mut connection, &[4], LEAVE_TIMEOUT)?;
         load.start()?;
         reads_past(&[&second], &self.ends(&mut connection)?)?;
@@ -73,7 +73,7 @@ impl GroupScenario<'_> {
         let ends = self.ends(&mut connection)?;
         self.wait_for_commit(&mut connection, &ends)?;
         second.resume()?;
-        let read_by_second = positions(&second.end().context("the remaining member")?)?;
+        let read_by_second = positions(&second.end().context("the second member did not exit cleanly")?)?;
         self.wait_for_assignment(&mut connection, &[], LEAVE_TIMEOUT)?;
         let read: BTreeSet<Position> = read_by_first.iter().chain(&read_by_second).copied().collect();
         let all: BTreeSet<Position> = (0..).zip(&ends).flat_map(|(p, end)| (0..*end).map(move |it| (p, it))).collect();
@@ -84,7 +84,7 @@ impl GroupScenario<'_> {
         let mut third = member("third")?;
         self.wait_for_commit(&mut connection, &ends.iter().map(|end| end + 1).collect::<Vec<_>>())?;
         third.resume()?;
-        let mut read_by_third = positions(&third.end().context("the third member")?)?;
+        let mut read_by_third = positions(&third.end().context("the third member did not exit cleanly")?)?;
         read_by_third.sort_unstable();
         let expected: Vec<Position> = (0..).zip(ends).collect();
         ensure!(read_by_third == expected, "the third member read {read_by_third:?}, not {expected:?}");
@@ -110,7 +110,7 @@ impl GroupScenario<'_> {
                 return Ok(());
             }
             if since.left_of(limit).is_none() {
-                bail!("after {limit:?} the group is {state} and its members have {assignments:?}, not {expected:?}");
+                bail!("after {limit:?} the {state} group has assignments {assignments:?}; expected sizes {expected:?}");
             }
             crate::pause::short();
         }
@@ -123,7 +123,7 @@ impl GroupScenario<'_> {
         let mut assignments = Vec::new();
         for member in group.members {
             let mut bytes = member.member_assignment;
-            // Members have no assignment during a rebalance.
+            // Skip members without an assignment, which is normal during a rebalance.
             let Some(version) = bytes.first_chunk().map(|bytes| i16::from_be_bytes(*bytes)) else { continue };
             bytes.advance(2);
             let assignment = ConsumerProtocolAssignment::decode(&mut bytes, version.clamp(0, 3))?;

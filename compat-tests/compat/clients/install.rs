@@ -60,11 +60,11 @@ const RUST: &[File] = &[
 ];
 
 impl Program {
-    /// Returns the program's command, and installs the program if necessary. The caller adds the arguments of the
-    /// contract (`clients/README.md`).
+    /// Returns the program's command, and installs the program if necessary. The caller adds the arguments, which
+    /// `clients/README.md` describes.
     ///
     /// # Errors
-    /// A registry or a compiler fails. The error has its output.
+    /// A registry or a compiler fails. The error includes the output of the failed command.
     pub fn command(self) -> Result<Command> {
         let dir = self.folder().with_context(|| format!("{self:?} cannot be installed"))?;
         let source = |file: String| Ok::<_, anyhow::Error>(paths::checkout()?.join("compat-tests/clients").join(file));
@@ -97,7 +97,7 @@ impl Program {
         })
     }
 
-    /// Returns the directory shared by all programs of this language. One check creates it while others wait.
+    /// Returns the directory shared by all programs of this language. The first caller creates it; others wait.
     fn folder(self) -> Result<PathBuf> {
         type Folder = OnceLock<Result<PathBuf, String>>;
         static FOLDERS: Mutex<BTreeMap<&str, Arc<Folder>>> = Mutex::new(BTreeMap::new());
@@ -166,7 +166,7 @@ fn classpath(dir: &Path) -> String {
 
 fn rust(here: &Path) -> Result<()> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // Uses its own target directory instead of one inherited from the environment or a configuration file.
+    // Use a separate target directory instead of one inherited from the environment or a configuration file.
     let target = here.join("target");
     cargo.args(["build", "--quiet", "--locked", "--bins"]).env("CARGO_TARGET_DIR", &target).env_remove("RUSTFLAGS");
     run(cargo, here)?;

@@ -10,7 +10,7 @@ use super::table::{CLIENTS, NOT_YET, SCENARIOS, UNSUPPORTED, unsupported_reason}
 /// Results of the checks by client and scenario. True means passed.
 pub type Outcomes = BTreeMap<(&'static str, &'static str), bool>;
 
-/// Returns one row per client.
+/// Returns the matrix as a Markdown table with one row per client.
 ///
 /// # Errors
 /// The run left out a check, so that the result of a cell is unknown.

@@ -1,5 +1,4 @@
-//! Expected partitions of keys: the clients' default partitioners, reimplemented here, because a client cannot verify
-//! itself.
+//! Reimplements the clients' default partitioners, to check independently that each key is in the right partition.
 
 use anyhow::{Result, bail};
 

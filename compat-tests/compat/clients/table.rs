@@ -26,7 +26,7 @@ pub const SCENARIOS: &[&str] = &[
     "group-848",
 ];
 
-/// A client library and its program.
+/// A client library, and the test program that runs the scenarios with it.
 #[derive(Debug)]
 pub struct Client {
     pub name: &'static str,
@@ -58,7 +58,8 @@ pub const CLIENTS: &[Client] = &[
     client("rskafka", "rskafka 0.6.0", Rust("rskafka"), Murmur2),
 ];
 
-/// Scenarios that a client does not support with any broker, with the reason. The matrix shows a dash.
+/// Scenarios that a client does not support with any broker, with the reason. The table of results shows a dash for
+/// them.
 pub const UNSUPPORTED: &[(&str, &str, &str)] = &[
     ("kcat", "time", "it cannot set a record's timestamp"),
     ("kcat", "admin", "it has no admin client"),

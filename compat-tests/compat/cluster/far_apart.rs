@@ -37,7 +37,7 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
     until(&nodes, "every node has the topic's metadata", |all| of(all, LARGE).count() == partitions as usize)
         .with_context(|| format!("CreateTopics: {result:?}"))?;
     let visible = since.elapsed();
-    // If creating the logs takes minutes, the active controller may miss its heartbeats and be replaced.
+    // Look up the active controller again: if log creation took minutes, it may have been replaced meanwhile.
     let (before, active) = (active, self::active(&nodes)?);
     let stayed = if before == active { "stayed" } else { "changed" };
 
@@ -53,7 +53,7 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
         pause::short();
     }
     let replaced = since.elapsed();
-    until(&nodes, "the dead node leads nothing", |all| all.values().all(|it| it.leader != active && it.leader >= 0))?;
+    until(&nodes, "all leaders are live nodes", |all| all.values().all(|it| it.leader != active && it.leader >= 0))?;
     let elected = since.elapsed();
     let all = state::partitions(&mut open(&nodes, survivor)?)?;
     let leader = of(&all, "after").next().context("the new topic has no metadata")?.leader;

@@ -1,7 +1,7 @@
-//! Records that the Java client sends to topics just created on three nodes: all of them must be acknowledged.
+//! The Java client produces to newly created topics on a three-node cluster. Every record must be acknowledged.
 //!
-//! A broker may get a partition's metadata later than the client does, and the second batch may reach it before the
-//! first (KAFKA-15591).
+//! A broker may get a partition's metadata later than the client does. The producer's second batch may then reach the
+//! partition before the first (KAFKA-15591).
 
 use std::path::Path;
 

@@ -138,7 +138,7 @@ impl TroubleTest<'_> {
     /// Returns a connection to a coordinator that responds.
     fn coordinator(&self) -> Result<Connection> {
         let since = Stopwatch::start();
-        // The metadata client tries the next node if one does not respond.
+        // Use one metadata client for all attempts: it moves on to the next node if one does not respond.
         let mut metadata_client = MetadataClient::new(self.run, 0);
         loop {
             let open = metadata_client.coordinator(&self.member.group).and_then(|address| {
@@ -170,7 +170,7 @@ impl TroubleTest<'_> {
     }
 }
 
-/// Sends the group requests that write no record, and returns the time of the slowest response.
+/// Sends the group requests that write no record, and returns how long the slowest one took.
 fn read(connection: &mut Connection) -> Result<Duration> {
     let mut last = Stopwatch::start();
     let mut slowest = Duration::ZERO;

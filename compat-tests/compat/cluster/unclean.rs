@@ -23,12 +23,12 @@ const BEHIND: i32 = 2;
 const WITHOUT_REPLICA: i32 = 3;
 /// Time limit that covers a broker session timeout and an election.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Time for which the partition must have no leader.
+/// How long the test checks that the partition stays leaderless before it enables unclean elections.
 const LEADERLESS_TIME: Duration = Duration::from_secs(2);
 const NOT_LEADER: i16 = 6;
 
 pub fn run(kind: Kind, dir: &Path) -> Result<String> {
-    // Interval of the controller's unclean elections. The default is five minutes.
+    // Shorten the interval between the controller's unclean elections, which defaults to five minutes.
     let mut nodes = Nodes::new(kind, dir, &[("unclean.leader.election.interval.ms", "500")])?;
     nodes.start(&nodes.ids())?;
     create(&mut open(&nodes, WITHOUT_REPLICA)?)?;
@@ -84,7 +84,7 @@ fn create(connection: &mut Connection) -> Result<()> {
         .with_assignments(vec![replicas]);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
     let since = Stopwatch::start();
-    // Retries until all brokers are registered.
+    // Retry, because CreateTopics fails until both assigned brokers are registered.
     loop {
         let response = connection.call(5, &request)?;
         let topic = response.topics.first().context("no topic in the response")?;
@@ -121,8 +121,8 @@ fn produce(nodes: &Nodes, id: i32, values: &[&str], expected: i16) -> Result<()>
     for value in values {
         let batch = batch([value.as_bytes()], None, i64::try_from(stopwatch::now_ms())?)?;
         let response = connection.exchange(frames::produce(TOPIC, -1, &[(0, &batch)])?)?;
-        let (_, code, _) = *frames::decode_produce(response)?.1.first().context("a response without a partition")?;
-        ensure!(code == expected, "node {id} returned {code} for {value:?}, not {expected}");
+        let (_, code, _) = *frames::decode_produce(response)?.1.first().context("the response has no partition")?;
+        ensure!(code == expected, "node {id} returned error code {code} for {value:?}, not {expected}");
     }
     Ok(())
 }

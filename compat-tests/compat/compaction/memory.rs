@@ -47,7 +47,7 @@ pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
         pause::short();
     }
     let took = since.elapsed();
-    // The initial checkpoint, at the log start offset, does not count as a pass.
+    // Passes are counted by their cleaner checkpoints, so leave out the initial checkpoint at offset 0.
     passes.remove(&0);
     let growth_mib = peak.saturating_sub(before) / 1024;
     let fits = (MAP_MIB << 20) / 24 * 9 / 10;

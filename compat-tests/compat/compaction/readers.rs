@@ -51,7 +51,8 @@ pub fn beside(kind: Kind, dir: &Path) -> Result<String> {
         run_loads(&mut loads, &address, &[1; PRODUCERS], &stop, |stop| {
             let since = Stopwatch::start();
             while passes.len() < PASSES && since.left_of(TIMEOUT).is_some() && !stop.load(Ordering::Relaxed) {
-                // The checkpoint may be replaced while it is read.
+                // Each new offset in the cleaner checkpoint counts as a compaction. Ignore errors: the file may be
+                // replaced while it is read.
                 passes.extend(cleaner_offsets(&log_dir).unwrap_or_default());
                 pause::short();
             }
@@ -83,7 +84,8 @@ fn read_until_stopped(
             .collect();
         let end = admin::end_offsets(&mut connection, TOPIC, PARTITIONS)?;
         let end = end.get(usize::try_from(partition)?).copied().flatten().context("the partition has no end offset")?;
-        // Half of the reads start at offset 0. With small fetches, a read spans several compactions.
+        // Start half of the reads at offset 0, so that the last value of every key can be checked. Vary the fetch size:
+        // with small fetches, a read spans several compactions.
         let start = if rng.below(2) == 0 { 0 } else { i64::try_from(rng.below(end.unsigned_abs() + 1))? };
         let max_bytes = 1 << (8 + rng.below(10));
         let batches = reader::fetch_all(&mut connection, TOPIC, partition, start, max_bytes)?;

@@ -39,7 +39,7 @@ pub fn compact_copies(dir: &Path, other: Kind) -> Result<(String, String)> {
     std::fs::rename(&data, &done)?;
     std::fs::rename(&copy, &data)?;
     let actual = compact(&node, other, start, first_open)?;
-    // Saves the text, to help with debugging if the logs differ.
+    // Save the dump of `other`'s logs, for debugging if it differs from Apache Kafka's.
     std::fs::write(dir.join("compacted.txt"), &actual)?;
     Ok((expected, actual))
 }
@@ -68,7 +68,7 @@ impl Writer {
         let batch = encode_batch(&self.records(step, text), PLAIN)?;
         let response = self.connection.exchange(frames::produce(topic, -1, &[(0, &batch)])?)?;
         let (_, parts) = frames::decode_produce(response)?;
-        let (_, code, offset) = parts.first().copied().context("a response without a partition")?;
+        let (_, code, offset) = parts.first().copied().context("the Produce response has no partition")?;
         ensure!(code == 0, "Produce returned error {code}");
         Ok(offset)
     }
@@ -177,7 +177,7 @@ fn compact(node: &Node, kind: Kind, start: i64, first_open: i64) -> Result<Strin
         }
         to.plain("ended", 4 + 2 * number, "y=1 m=2")?;
         to.plain("ended", 5 + 2 * number, "z=1")?;
-        // Lets the delete horizons of this pass expire before the next one.
+        // Wait until the delete horizons of this pass have expired, so that the next pass removes those markers.
         pause::until(Stopwatch::start(), std::time::Duration::from_millis(20));
     }
     broker.stop()?;

@@ -143,7 +143,7 @@ impl Workload {
         ])?;
         let keys = self.produce(&BatchSpec("keys", 30, Codec::None, None, "z=1"))?;
         let bulk = self.bulk(6, 7)?;
-        // Retention runs first, and then the remaining records are compacted.
+        // Wait until retention has deleted the old records of `both`, so that the pass compacts only the rest.
         self.wait_start("both", 4)?;
         self.pass(
             &[
@@ -171,7 +171,7 @@ impl Workload {
         ])?;
         let keys = self.produce(&BatchSpec("keys", 50, Codec::None, None, "x=1"))?;
         let bulk = self.bulk(3, 8)?;
-        // Starts after the delete horizon of the first pass.
+        // This pass starts after the delete horizon that the first pass set, so it removes the old tombstones.
         self.pass(
             &[("keys", &[("min.cleanable.dirty.ratio", "0")]), ("bulk", &[("min.cleanable.dirty.ratio", "0")])],
             &[("keys-0", keys), ("bulk-0", bulk), ("ratio-0", 12)],
@@ -199,7 +199,8 @@ impl Workload {
         Ok(())
     }
 
-    /// Starts a pass, waits until the cleaner has reached these offsets, and collects the logs.
+    /// Starts a pass by applying `configs`, waits until the cleaner has reached the offsets in `ends`, and collects the
+    /// logs.
     fn pass(&mut self, configs: &[(&str, &[(&str, &str)])], ends: &[(&str, i64)]) -> Result<()> {
         // Lets the delete horizons of the previous pass expire, and keeps the time ranges of the passes apart.
         pause::until(Stopwatch::start(), std::time::Duration::from_millis(20));
@@ -241,7 +242,7 @@ impl Workload {
         self.records += records;
         ensure!(
             consumed.lines().count() == records,
-            "{topic}: kcat reads {} records of {records}",
+            "{topic}: kcat read {} records, expected {records}",
             consumed.lines().count()
         );
         let sum = crc32c::crc32c(consumed.as_bytes());
@@ -272,7 +273,7 @@ impl Workload {
     fn send(&mut self, topic: &str, batch: &[u8]) -> Result<i64> {
         let response = self.connection.exchange(frames::produce(topic, -1, &[(0, batch)])?)?;
         let (_, parts) = frames::decode_produce(response)?;
-        let (_, code, offset) = parts.first().copied().context("a response without a partition")?;
+        let (_, code, offset) = parts.first().copied().context("the response has no partition")?;
         ensure!(code == 0, "Produce returned error {code}");
         Ok(offset)
     }

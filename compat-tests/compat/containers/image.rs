@@ -1,5 +1,5 @@
-//! Makes the image's root folder as `docker/Dockerfile` does, with the shell and tools of this machine in place of a base
-//! image: no registry is needed.
+//! Builds the container image's root folder as `docker/Dockerfile` does. This machine's shell and tools stand in for
+//! the base image, so no registry is needed.
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -38,11 +38,11 @@ pub fn make(folder: &Path) -> Result<PathBuf> {
 pub fn add(root: &Path, program: &Path, to: &str) -> Result<()> {
     std::fs::copy(program, root.join(to)).with_context(|| format!("cannot copy {}", program.display()))?;
     let output = Command::new("ldd").arg(program).output().context("ldd cannot be run")?;
-    // A static program has no libraries: ldd fails then.
+    // Ignore the exit status: ldd fails for a statically linked program, which has no libraries to copy.
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     for library in text.split_whitespace().filter(|word| word.starts_with('/')) {
         let copy = root.join(library.trim_start_matches('/'));
-        std::fs::create_dir_all(copy.parent().context("a library without a folder")?)?;
+        std::fs::create_dir_all(copy.parent().context("a library's path has no parent folder")?)?;
         std::fs::copy(library, &copy).with_context(|| format!("cannot copy {library}"))?;
     }
     Ok(())

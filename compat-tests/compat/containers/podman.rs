@@ -30,7 +30,7 @@ pub struct Podman {
     folder: PathBuf,
 }
 
-/// A server of Docker's API. It ends when dropped.
+/// A podman process that serves the Docker API. It is stopped when dropped.
 pub struct DockerApi {
     socket: PathBuf,
     _process: Process,
@@ -109,7 +109,7 @@ impl Podman {
         self.run(&args).map(drop)
     }
 
-    /// Starts a server of Docker's API.
+    /// Starts a podman process that serves the Docker API.
     pub fn serve_docker_api(&self) -> Result<DockerApi> {
         let socket = self.folder.join("docker.sock");
         let mut podman = self.environment(Command::new("podman"));
@@ -127,7 +127,7 @@ impl Podman {
 
 impl Drop for Podman {
     fn drop(&mut self) {
-        // Removing the containers releases their mounts, which would prevent the folder's deletion.
+        // Remove the containers: the folder cannot be deleted while their mounts exist.
         let _ = self.run(&["rm", "--all", "--force", "--volumes"]);
     }
 }

@@ -28,7 +28,7 @@ const PARTITIONS: i32 = 100;
 const COMMITS: i64 = 25;
 /// Error codes of a coordinator that is not available yet or is loading its groups.
 const RETRIABLE: [i16; 3] = [14, 15, 16];
-/// Lines that the state must contain after the first writes.
+/// Text that the output of [`state_of`] must contain after [`write_first`].
 const EXPECTED_LINES: &[&str] = &[
     "classic t-0: 4 epoch",
     "modern t-2: 4 epoch",
@@ -164,7 +164,7 @@ fn delete(harness: &Harness, broker: &Broker, group: &str) -> Result<()> {
     tool(harness, broker, "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", &args)
 }
 
-/// Commits offsets for all partitions of the large topic repeatedly, each time with new offsets and long metadata.
+/// Commits offsets for all partitions of the topic `many` repeatedly, each time with new offsets and long metadata.
 fn commit(broker: &Broker, group: &str, round: i64) -> Result<()> {
     let mut connection = Connection::open(&broker.address())?;
     for n in 0..COMMITS {
@@ -206,7 +206,7 @@ fn compacted(broker: &Broker) -> Result<i64> {
     loop {
         let (active, cleaned_offset) =
             (active_base(&log_dir.join(OFFSETS))?, cleaner_offsets(&log_dir)?.get(OFFSETS).copied());
-        // At least one compacted segment remains besides the active one.
+        // Also require at least one compacted segment besides the active one.
         if cleaned_offset == Some(active) && active > 0 && segments(&log_dir.join(OFFSETS))?.len() > 1 {
             return Ok(active);
         }

@@ -85,7 +85,7 @@ fn write_first(harness: &Harness, cluster: &mut Cluster) -> Result<()> {
         &[&load[..], &["--producer-props", "acks=all"]].concat(),
     )?;
     tool(harness, cluster, TOPICS, &["--delete", "--topic", "gone"])?;
-    // The kill bumps the leader epochs of the node's partitions, and the node has to catch up after its restart.
+    // Kill a node to bump leader epochs. Produce while it is down, so that it has to catch up after its restart.
     cluster.kill(c)?;
     produce(cluster, "wide", &["-X", "enable.idempotence=true"], "while\none\nis\ndown\n")?;
     cluster.start_again(c)?;
@@ -157,7 +157,7 @@ fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
         let output = output_of(harness, cluster, GROUPS, options)?;
         lines.extend(output.lines().map(|line| format!("{options:?}: {}", collapse_spaces(line))));
     }
-    // The broker that responded and the order of the ISR are irrelevant.
+    // Normalize what may differ between equal states: ISR order, stale ELR entries, line order and broker addresses.
     lines.extend(all.lines().map(|line| without_former_replicas(&sort_isr(line))));
     lines.sort();
     let mut text = lines.join("\n");

@@ -1,4 +1,4 @@
-//! Hands a data directory that contains transactions from one broker to the other, and back. Completed transactions
+//! Hands a data directory with transactions back and forth between Apache Kafka and Ottla. Completed transactions
 //! stay as they were, and the producer of an open one can continue it.
 
 use std::path::Path;
@@ -139,13 +139,14 @@ fn state(broker: &Broker) -> Result<String> {
     Ok(lines.join("\n"))
 }
 
-/// Returns the values of the committed records in a state.
+/// Returns the values of the committed records in the output of [`state`].
 fn values(state: &str) -> Vec<&str> {
     let records = state.lines().filter_map(|line| line.strip_prefix("read_committed: "));
     records.filter_map(|record| record.split_once(' ')).map(|(_, value)| value).collect()
 }
 
-/// Returns the committed offset of a group. Error 88 is UNSTABLE_OFFSET_COMMIT: an open transaction may change it.
+/// Returns the committed offset of a group. Error 88 (UNSTABLE_OFFSET_COMMIT) means that an open transaction has a
+/// pending offset commit.
 fn stable_offset(connection: &mut Connection, group: &str) -> Result<String> {
     let topic = OffsetFetchRequestTopic::default().with_name(admin::name(TOPIC)).with_partition_indexes(vec![0]);
     let request = OffsetFetchRequest::default()
@@ -172,7 +173,7 @@ fn transaction(connection: &mut Connection, id: &str) -> Result<String> {
     }
 }
 
-/// Returns the size of all files with this extension.
+/// Returns the total size of all files with this extension.
 fn size(folder: &Path, extension: &str) -> Result<u64> {
     let mut size = 0;
     for file in std::fs::read_dir(folder)? {

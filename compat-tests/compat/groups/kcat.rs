@@ -114,10 +114,10 @@ impl Member {
         self.process.terminate(TIMEOUT).map(drop)
     }
 
-    /// Returns the values read so far. kcat's own messages start with `%`.
+    /// Returns the values read so far. Skips kcat's own messages, which are in the same file.
     fn read(&self) -> Result<Vec<String>> {
         let output = std::fs::read_to_string(&self.output)?;
-        // The last line may be incomplete.
+        // Ignore the text after the last newline: kcat may still be writing that line.
         let whole = output.rsplit_once('\n').map_or("", |(whole, _)| whole);
         Ok(whole.lines().filter(|line| line.starts_with("value ")).map(str::to_owned).collect())
     }

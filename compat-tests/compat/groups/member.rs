@@ -1,4 +1,4 @@
-//! A VerifiableConsumer in a JVM of its own, so that it can be killed, and the events that it prints.
+//! Runs a VerifiableConsumer and parses the events that it prints. Each has its own JVM, so that it can be killed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -49,7 +49,7 @@ impl Member {
         args: &[&str],
     ) -> Result<Self> {
         let config = dir.join(format!("{name}.properties"));
-        // In the consumer protocol, the broker sets the interval.
+        // Set the heartbeat interval only for the classic protocol. In the consumer protocol, the broker sets it.
         let classic = if args.contains(&"classic") { "heartbeat.interval.ms=500\n" } else { "" };
         std::fs::write(&config, format!("{classic}metadata.max.age.ms=2000\nreconnect.backoff.max.ms=100\n"))?;
         let mut java = jars::ensure()?.java(96, "ERROR");
@@ -83,7 +83,7 @@ impl Member {
         self.process.ensure_running()?;
         let mut owned = OwnedPartitions::default();
         for event in self.events()? {
-            let partitions = || partitions(&event).map(|part| part.context("no partition"));
+            let partitions = || partitions(&event).map(|part| part.context("an event lacks a partition number"));
             match event["name"].as_str() {
                 Some("partitions_assigned") => {
                     owned.assigned += 1;
@@ -121,7 +121,7 @@ impl Member {
                 }
                 Some("offsets_committed") if event["success"] != true => {
                     let error = event["error"].as_str().unwrap_or_default();
-                    // A commit may fail during a rebalance: the partition's next owner then reads the records again.
+                    // Tolerate a commit that fails in a rebalance: the partition's next owner reads the records again.
                     if !error.contains("rebalance") {
                         bail!("{} could not commit: {error}", self.name);
                     }
@@ -134,7 +134,7 @@ impl Member {
 
     fn events(&self) -> Result<Vec<Value>> {
         let output = std::fs::read_to_string(&self.output)?;
-        // The last line may be incomplete.
+        // Skip lines that are not valid JSON: the last one may be only partly written.
         Ok(output.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
     }
 }

@@ -42,12 +42,12 @@ fn migrate(harness: &Harness, name: &str) -> Result<String> {
         let mut migration = Migration { connection, topic: &topic, written: 0 };
 
         let (a, b) = (classic("a")?, classic("b")?);
-        migration.check_assignment("two classic members", "Classic", &[&a, &b])?;
+        migration.check_assignment("two classic members join", "Classic", &[&a, &b])?;
         let c = consumer("c")?;
         migration.check_assignment("a member of the consumer protocol joins", "Consumer", &[&a, &b, &c])?;
         a.stop()?;
         let d = consumer("d")?;
-        migration.check_assignment("another one replaces a classic member", "Consumer", &[&b, &c, &d])?;
+        migration.check_assignment("a consumer protocol member replaces a classic one", "Consumer", &[&b, &c, &d])?;
         b.stop()?;
         migration.check_assignment("all members use the consumer protocol", "Consumer", &[&c, &d])?;
         let e = classic("e")?;
@@ -56,7 +56,7 @@ fn migrate(harness: &Harness, name: &str) -> Result<String> {
         d.kill();
         migration.check_assignment("the last member of the consumer protocol is killed", "Classic", &[&e])?;
         let f = classic("f")?;
-        migration.check_assignment("a classic group again", "Classic", &[&e, &f])?;
+        migration.check_assignment("a second classic member joins the downgraded group", "Classic", &[&e, &f])?;
         e.stop()?;
         f.stop()?;
         target.ensure_running()?;

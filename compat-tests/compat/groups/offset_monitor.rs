@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::raw::Connection;
 
-/// Committed offsets by partition, of a group that reads one topic.
+/// A group's committed offsets by partition. The group must consume a single topic.
 pub type Committed = BTreeMap<i32, i64>;
 
 /// A thread that polls committed offsets. Call [`OffsetMonitor::finish`] for its result.
@@ -73,7 +73,7 @@ impl Drop for OffsetMonitor {
     }
 }
 
-/// Returns the group's committed offsets, or `None` while there is no coordinator.
+/// Returns the group's committed offsets, or `None` if the response has an error such as NOT_COORDINATOR.
 fn committed(connection: &mut Connection, group: &str) -> Result<Option<Committed>> {
     let group = GroupId(StrBytes::from_string(group.to_owned()));
     let group = OffsetFetchRequestGroup::default().with_group_id(group).with_topics(None);

@@ -37,7 +37,7 @@ fn run(harness: &Harness, _: &str) -> Result<String> {
     harness.with_broker("groups at random", layout, |target| {
         let seed = stopwatch::now_ms();
         let mut connection = Connection::open(&target.address)?;
-        // Creates `__consumer_offsets`.
+        // Send FindCoordinator to make the broker create `__consumer_offsets`.
         connection.call(3, &FindCoordinatorRequest::default().with_key(StrBytes::from_static_str(TOPIC)))?;
         admin::create(&mut connection, TOPIC, i32::from(PARTITIONS))?;
         let summary = run_groups(&target.address, seed).with_context(|| format!("seed {seed}"))?;
@@ -63,7 +63,7 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
                 let (no_failures, over) = (&no_failures, &over);
                 members.push(scope.spawn(move || {
                     let ended = member.run(no_failures, over);
-                    // An error ends the other members too.
+                    // If this member failed, tell the other members to stop.
                     over.fetch_or(ended.is_err(), Ordering::Relaxed);
                     ended
                 }));
@@ -123,7 +123,7 @@ fn settle(
     Ok(())
 }
 
-/// Returns the state and the number of members.
+/// Returns a group's state and its number of members.
 fn describe(connection: &mut Connection, group: &str) -> Result<(String, usize)> {
     let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(StrBytes::from_string(group.to_owned()))]);
     let response = connection.call(5, &request)?;

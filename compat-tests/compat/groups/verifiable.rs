@@ -19,7 +19,7 @@ use crate::raw::{Connection, admin, frames};
 
 const PARTITIONS: i32 = 6;
 
-/// Arguments of the members by check: the protocol and its assignor. In one check, both protocols are mixed.
+/// Each check's name, and the arguments that select its group protocol and assignor. The last check mixes protocols.
 const KINDS: &[(&str, &[&str])] = &[
     ("classic range", &["classic", "--assignment-strategy", "org.apache.kafka.clients.consumer.RangeAssignor"]),
     (
@@ -60,8 +60,8 @@ struct GroupTest<'a> {
 impl GroupTest<'_> {
     fn member(&self, name: &'static str, instance: Option<&str>) -> Result<Member> {
         let args: &[&str] = match self.args {
-            // A group with members of both protocols has the type `consumer`. One classic member is killed, and one of
-            // each protocol remains.
+            // In the mixed group, choose the protocols so that the killed member (`b`) is a classic one, and one member
+            // of each protocol remains at the end.
             ["both"] if ["b", "static", "static-again"].contains(&name) => &["classic"],
             ["both"] => &["consumer"],
             args => args,
@@ -88,7 +88,8 @@ impl GroupTest<'_> {
         b.kill();
         wait_for_owners("the others own the partitions of a killed member", &[&a, &s, &c])?;
 
-        // The successor joins before the session timeout, so no other member gets a new assignment.
+        // Replace the static member. Its successor joins before the session times out, so no other member should get a
+        // new assignment.
         let before = [&a, &s, &c].map(Member::owned).into_iter().collect::<Result<Vec<OwnedPartitions>>>()?;
         s.stop()?;
         let gone = Stopwatch::start();
@@ -97,7 +98,7 @@ impl GroupTest<'_> {
         let after = [&a, &t, &c].map(Member::owned).into_iter().collect::<Result<Vec<OwnedPartitions>>>()?;
         let unaffected =
             |owned: &[OwnedPartitions]| [owned[0].clone(), owned[2].clone(), OwnedPartitions::only(&owned[1].now)];
-        // On a very busy machine, starting a JVM may take longer than the session timeout.
+        // Skip the check if the successor was late: on a busy machine, a JVM may not start within the session timeout.
         let in_time = gone.left_of(SESSION * 3 / 4).is_some();
         ensure!(
             !in_time || unaffected(&before) == unaffected(&after),
@@ -126,13 +127,13 @@ impl GroupTest<'_> {
         Ok(format!("{total} records, {twice} read twice, {polls} polls of the committed offsets{late}"))
     }
 
-    /// Waits until all records are committed, and returns the end offsets.
+    /// Waits until the group has committed the end offset of every partition, and returns those offsets.
     fn committed(&self, connection: &mut Connection, monitor: &OffsetMonitor) -> Result<BTreeMap<i32, i64>> {
         let mut ends = BTreeMap::new();
         let mut polls = 0;
         let all = || {
-            // Commits fail during a rebalance, and the tool commits only after reading records, so keep producing
-            // records to trigger more commits.
+            // Commits fail during a rebalance, and VerifiableConsumer commits only after reading records, so keep
+            // producing records to trigger more commits.
             if polls % 200 == 0 {
                 let one = batch(std::iter::once(&b"one more"[..]), None, 1)?;
                 let all: Vec<(i32, &[u8])> = (0..PARTITIONS).map(|part| (part, one.as_slice())).collect();
@@ -143,7 +144,7 @@ impl GroupTest<'_> {
             polls += 1;
             Ok(monitor.last() == ends)
         };
-        until("all is committed", all, || format!("{:?}", monitor.last()))?;
+        until("the end offsets are committed", all, || format!("{:?}", monitor.last()))?;
         Ok(ends)
     }
 }
@@ -211,7 +212,7 @@ impl Load {
         Ok(Self { process: Process::start(java, &output)?, output })
     }
 
-    /// Stops the producer, and returns partition and offset of each acknowledged record.
+    /// Stops the producer, and returns the partition and offset of each acknowledged record.
     fn finish(self) -> Result<BTreeSet<(i32, i64)>> {
         self.process.terminate(TIMEOUT)?;
         let output = std::fs::read_to_string(&self.output)?;
@@ -219,8 +220,8 @@ impl Load {
         for line in output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
             ensure!(line["name"] != "producer_send_error", "a record was rejected: {line}");
             if line["name"] == "producer_send_success" {
-                let part = i32::try_from(line["partition"].as_i64().context("no partition")?)?;
-                acknowledged.insert((part, line["offset"].as_i64().context("no offset")?));
+                let part = i32::try_from(line["partition"].as_i64().context("an ack has no partition")?)?;
+                acknowledged.insert((part, line["offset"].as_i64().context("an ack has no offset")?));
             }
         }
         ensure!(!acknowledged.is_empty(), "nothing was acknowledged:\n{}", self.process.log_tail());

@@ -12,10 +12,10 @@ use crate::flat::flat;
 use crate::rng::Rng;
 use crate::schema::{Schema, Schemas, plain, random};
 
-/// The codec's error for a version in its range that it does not implement.
+/// The codec's error for a version that it lists as valid but does not implement.
 const NOT_IMPLEMENTED: &str = "specified version not supported by this message type";
 
-/// Messages per version.
+/// Number of random messages per schema and version.
 const MESSAGES: usize = 24;
 
 /// Checks every request and response of every API that Apache Kafka advertises. A fault fails the check only if the
@@ -34,8 +34,8 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
         };
         let known = key.valid_versions();
         for version in low..=high {
-            // Apache Kafka advertises Produce from version 0 on, but rejects the versions that have no schema any more
-            // (KIP-896).
+            // Skip versions without a schema: Apache Kafka still advertises Produce v0 to v2, although they were
+            // removed (KIP-896).
             if !schemas.of(number, "request")?.versions.has(version) {
                 continue;
             }
@@ -146,7 +146,7 @@ pub fn guards(harness: &Harness, _: &str) -> Result<String> {
     }
     if harness.judges_ottla() {
         let missing: Vec<&i16> = ours.keys().filter(|key| !walked.contains(key)).collect();
-        ensure!(missing.is_empty(), "the APIs {missing:?} are advertised without a shape");
+        ensure!(missing.is_empty(), "the APIs {missing:?} are advertised but missing from `request_shapes::ALL`");
     }
     let responses = wire::response_shapes::ALL.len() + wire::tool_response_shapes::ALL.len();
     Ok(format!("{} requests and {responses} responses, seed {seed}", walked.len()))

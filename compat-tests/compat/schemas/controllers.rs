@@ -24,7 +24,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let mut missing = 0;
     for schema in schemas.all().filter(|it| it.role == "request" && it.on_controllers && it.versions != Versions::NONE)
     {
-        let key = schema.key.context("a request without a key")?;
+        let key = schema.key.context("a request schema has no API key")?;
         let (name, theirs) = (table::name(schemas, key)?, schema.versions);
         let is_listed = MISSING.iter().any(|(_, names)| names.contains(&name));
         missing += usize::from(is_listed);
@@ -32,7 +32,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
             None if is_listed => {}
             None => faults.push(format!("{name} {theirs:?} is not served")),
             Some(_) if is_listed => faults.push(format!("{name} is served, but listed as missing")),
-            // Old versions may be missing: no release of Apache Kafka with KRaft controllers uses them.
+            // Accept a higher minimum version: no release of Apache Kafka with KRaft controllers uses the older ones.
             Some((low, high)) if *low >= theirs.min && *high == theirs.max => {}
             Some((low, high)) => faults.push(format!("{name} is served in {low}-{high}, Apache Kafka has {theirs:?}")),
         }

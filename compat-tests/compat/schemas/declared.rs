@@ -6,7 +6,8 @@ use wire::schema as ours;
 use crate::compat::harness::Harness;
 use crate::schema::{Field, FieldType, Schema, Schemas, Versions, plain};
 
-/// Declarations of a crate. `complete` names a schema type: all of Kafka's schemas of that type must be declared.
+/// A set of Ottla's declarations. If `complete` names a schema type, all of Kafka's schemas of that type must be
+/// declared.
 struct Set {
     layouts: &'static [ours::Layout],
     complete: Option<&'static str>,
@@ -47,8 +48,8 @@ fn message(layout: &ours::Layout, schema: &Schema, faults: &mut Vec<String>) {
         }
     };
     same("its key", layout.key.to_string(), schema.key.unwrap_or(-1).to_string());
-    same("its versions", range(layout.versions), format!("{:?}", schema.versions));
-    same("flexible", range(layout.flexible), format!("{:?}", schema.flexible));
+    same("its version range", range(layout.versions), format!("{:?}", schema.versions));
+    same("its flexible version range", range(layout.flexible), format!("{:?}", schema.flexible));
     fields(layout, layout.name, &schema.fields, faults);
 }
 
@@ -70,12 +71,12 @@ fn fields(layout: &ours::Layout, path: &str, theirs: &[Field], faults: &mut Vec<
             }
         };
         same("its type", kind_of_ours(&mine.kind), kind_of_theirs(&other.kind));
-        same("its versions", range(mine.versions), format!("{:?}", other.versions));
+        same("its version range", range(mine.versions), format!("{:?}", other.versions));
         same("its tag", format!("{:?}", mine.tag), format!("{:?}", other.tag));
         if other.tag.is_some() {
-            same("tagged", range(mine.versions), format!("{:?}", other.tagged));
+            same("its tagged version range", range(mine.versions), format!("{:?}", other.tagged));
         }
-        same("nullable", range(mine.nullable), format!("{:?}", other.nullable));
+        same("its nullable version range", range(mine.nullable), format!("{:?}", other.nullable));
         same("ignorable", mine.ignorable.to_string(), other.ignorable.to_string());
         if let Some(default) = default(other) {
             same("its default", number((mine.default)()), default);
@@ -86,7 +87,7 @@ fn fields(layout: &ours::Layout, path: &str, theirs: &[Field], faults: &mut Vec<
     }
 }
 
-/// Converts `NodeId(-1)` to `-1`.
+/// Strips the newtype from a value in debug notation: `NodeId(-1)` becomes `-1`.
 fn number(text: String) -> String {
     match text.split_once('(') {
         Some((name, rest)) if name.chars().all(char::is_alphanumeric) && name != "Some" => {

@@ -1,4 +1,4 @@
-//! Generates the table of APIs in `docs/compatibility.md`: the versions of Apache Kafka and those of Ottla.
+//! Generates the table of APIs in `docs/compatibility.md`: the API versions that Apache Kafka and Ottla support.
 
 use std::fmt::Write as _;
 

@@ -15,7 +15,7 @@ use crate::raw::Connection;
 use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::TransactionalProducer;
 
-/// Short name, main class, and the option for the broker's address.
+/// Kafka's tools: the name used in scripts, the main class, and the option for the broker's address.
 const TOOLS: &[(&str, &str, &str)] = &[
     ("topics", "org.apache.kafka.tools.TopicCommand", "--bootstrap-server"),
     ("configs", "kafka.admin.ConfigCommand", "--bootstrap-server"),
@@ -79,7 +79,7 @@ const CLUSTER_DIFFERENCES: &[(&str, &str)] = &[
 ];
 
 const HOUR_MS: i64 = 3_600_000;
-/// Time limit that covers a session timeout.
+/// Time limit of the `await` and `ended` commands. It is long enough for a session to time out.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A broker, the tools that query it, and its running console consumers.
@@ -98,9 +98,9 @@ impl<'a> ScriptRunner<'a> {
     /// Returns the output of a command, without the values that always differ.
     ///
     /// # Errors
-    /// The command cannot be run, or the broker has ended.
+    /// The command cannot be run, or the broker has exited.
     pub fn output(&self, line: &str, ignored: &[Regex]) -> Result<String> {
-        // Tools retry for minutes if the broker has ended.
+        // Fail early if the broker has exited, because the tools would retry for minutes.
         self.target.ensure_running()?;
         let output = self.run(line).with_context(|| format!("`{line}`"))?;
         let text = format!("exit {}\n{}{}", output.status, output.stdout, output.stderr);
@@ -126,11 +126,12 @@ impl<'a> ScriptRunner<'a> {
         });
         let kept: Vec<String> = kept.collect();
         let kept = kept.iter().map(String::as_str);
-        // Stack traces depend on the tool's code, and partitions are logged in an undefined order.
+        // Drop stack traces, which depend on the tool's code. Sort the log lines, because partitions are logged in an
+        // undefined order.
         let (mut logged, mut printed): (Vec<&str>, Vec<&str>) =
             kept.filter(|it| !it.starts_with("\tat ")).partition(|it| it.starts_with("TIME "));
         logged.sort_unstable();
-        // Groups, members, producers, ACLs and records of several partitions come in an undefined order.
+        // Groups, members, producers, ACLs and records of several partitions come in an undefined order, so sort them.
         if is_group_command || is_transactions || is_acls || is_cluster {
             printed.sort_unstable();
         }

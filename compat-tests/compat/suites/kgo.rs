@@ -23,7 +23,7 @@ const RECORDS: &str = "50000";
 /// run twice, and the second run counts.
 const TWICE: &[&str] = &["TestGroupSimple"];
 
-/// Tests that log in, on a listener of their own.
+/// Tests that authenticate with SASL. They use a separate listener.
 const LOGINS: &[&str] = &["TestSCRAMAuth", "TestSCRAMAuthBadCredentials", "TestOAuthAuth"];
 
 pub struct Kgo;
@@ -43,7 +43,7 @@ impl Suite for Kgo {
 
     fn tests(&self) -> Result<Vec<String>> {
         let mut list = Command::new(program()?);
-        // The program needs an address even to list its tests, but does not connect to it.
+        // Pass a dummy address: the program needs one even to list its tests, but does not connect to it.
         list.args(["-test.list", "^Test"]).env("KGO_SEEDS", "127.0.0.1:1").env("KGO_LOG_LEVEL", "none");
         let text = run(list, &std::env::temp_dir())?;
         Ok(text.lines().filter(|line| line.starts_with("Test")).map(str::to_owned).collect())
@@ -109,7 +109,7 @@ fn outcome(output: &str, test: &str) -> Option<Outcome> {
             _ => continue,
         };
         let name = rest.split_once(' ').map_or(rest, |(name, _)| name);
-        // A failure in any run counts.
+        // A later run replaces the outcome of an earlier one, unless the earlier one failed.
         if ends.get(name) != Some(&Outcome::Failed) {
             ends.insert(name, outcome);
         }
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_test_with_a_skipped_part_counts_as_skipped() {
+    fn a_test_with_a_skipped_subtest_counts_as_skipped() {
         let cases = [
             ("=== RUN   TestA\n--- PASS: TestA (0.01s)\nPASS\n", Some(Outcome::Passed)),
             ("--- PASS: TestA (0.01s)\n    --- SKIP: TestA/b (0.00s)\n", Some(Outcome::Skipped)),

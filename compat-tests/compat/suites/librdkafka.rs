@@ -26,8 +26,8 @@ const PACKAGE: &str = "@confluentinc/kafka-javascript@1.10.1";
 const INTEGRITY: &str =
     "sha512-KVePUBn21EqCVP9mfxzEuM3SYJHHEF7X+iiC2e43QQgDSyEaksInmCGooT3w5q+cNAdkSCrK71j0ICfqoSqZLw==";
 
-/// Options that need no packages beyond compilers, OpenSSL, curl, zlib, zstd and RapidJSON. Without RapidJSON, tests
-/// are skipped.
+/// Options for `./configure` that need no packages beyond compilers, OpenSSL, curl, zlib, zstd and RapidJSON. Without
+/// RapidJSON, some tests are skipped.
 const CONFIGURE: &[&str] =
     &["--enable-ssl", "--disable-gssapi", "--enable-curl", "--disable-lz4-ext", "--enable-zlib", "--enable-zstd"];
 /// Targets in build order. The default targets would build more than is needed.
@@ -125,7 +125,7 @@ impl Suite for Librdkafka {
         command.env("TESTS", "none").env("TEST_REPORT", &report);
         run(command, here.path())?;
         let listed = table::read(self.list)?;
-        // The other lists have only a selection of the tests.
+        // Only `CLASSIC` covers all tests. For the other suites, keep just the tests in their lists.
         let counts = |test: &String| self.name == CLASSIC.name || listed.iter().any(|row| row.test == test);
         Ok(states(&report)?.into_keys().filter(counts).collect())
     }
@@ -142,7 +142,7 @@ impl Suite for Librdkafka {
     }
 
     fn broker(&self, check: &str) -> (&'static str, Layout) {
-        // Some tests start two members at once and expect both in the first generation.
+        // Delay the initial rebalance: some tests start two members at once and expect both in the first generation.
         let layout = Layout::default()
             .with("broker.rack", "RACK1")
             .with("group.initial.rebalance.delay.ms", "500")
@@ -211,7 +211,7 @@ impl Suite for Librdkafka {
     }
 }
 
-/// Adds a listener on which clients log in with SCRAM, and their user.
+/// Adds a listener on which clients log in with SCRAM, and the user that they log in as.
 fn with_scram(mut layout: Layout, port: u16) -> Layout {
     let module = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
     layout.users.push("SCRAM-SHA-256=[name=alice,password=secret]".to_owned());
@@ -225,9 +225,9 @@ fn with_scram(mut layout: Layout, port: u16) -> Layout {
 /// Returns the state of each test in the report.
 fn states(report: &Path) -> Result<BTreeMap<String, String>> {
     let report: Value = serde_json::from_slice(&std::fs::read(report)?).context("the test report is not JSON")?;
-    let tests = report.get("tests").and_then(Value::as_object).context("a report without tests")?;
+    let tests = report.get("tests").and_then(Value::as_object).context("the test report has no `tests` object")?;
     let state = |test: &Value| test.get("state").and_then(Value::as_str).unwrap_or_default().to_owned();
-    // Skips the entry of the main thread.
+    // Skip `<MAIN>`, which is the main thread and not a test.
     Ok(tests
         .iter()
         .filter(|(name, _)| !name.starts_with('<'))
@@ -235,9 +235,10 @@ fn states(report: &Path) -> Result<BTreeMap<String, String>> {
         .collect())
 }
 
-/// Returns true if the output has a skipped part of this test: `[NAME / TIME] [ PART: SKIP: WHY ]`, with colour codes.
+/// Returns true if a subtest of this test was skipped for a reason that is not in [`NOT_SET_UP`]. Apart from colour
+/// codes, the output line is `[NAME / TIME] [ PART: SKIP: WHY ]`.
 fn has_skipped_part(output: &str, test: &str) -> bool {
-    // No space follows a long name.
+    // Short names are padded with spaces and long ones are not, so match both forms.
     let names = [format!("[{test} "), format!("[{test}/")];
     let skipped = output.lines().filter_map(|line| line.split_once(": SKIP: "));
     skipped
@@ -255,7 +256,7 @@ fn scripts(folder: &Path) -> Result<PathBuf> {
     Ok(folder.join("kafka"))
 }
 
-/// Writes a script that runs `java` with Kafka's jars, these words, and the arguments of the script.
+/// Writes a script that runs `java` with Kafka's jars, followed by `words` and the script's own arguments.
 fn write_script(path: &Path, words: &str) -> Result<()> {
     let java = jars::ensure()?.java(128, "ERROR");
     let args: Vec<String> = java.get_args().map(|word| format!("'{}'", word.to_string_lossy())).collect();
@@ -330,7 +331,7 @@ fn built(once: &OnceLock<Result<PathBuf, String>>, name: &str, replacement: Opti
     }
 }
 
-/// Builds the test program into the cache. `replacement` changes a text in `tests/test.c`.
+/// Builds the test program into the cache. `replacement` is a patch (old text, new text) for `tests/test.c`.
 fn build(name: &str, replacement: Option<(&str, &str)>) -> Result<PathBuf> {
     let configure = CONFIGURE.join(" ");
     let inputs =

@@ -91,14 +91,14 @@ fn build() -> Result<PathBuf> {
     let dir = cached("suite-rust-rdkafka", &[("Cargo.toml", MANIFEST), ("fetch.rs", "")], |here| {
         let metadata = run(cargo(&["metadata", "--format-version", "1"]), here)?;
         let metadata: Value = serde_json::from_str(&metadata).context("cargo metadata printed no JSON")?;
-        let packages = metadata.get("packages").and_then(Value::as_array).context("no packages")?;
+        let packages = metadata.get("packages").and_then(Value::as_array).context("the metadata lists no packages")?;
         let rdkafka = packages.iter().find(|it| it["name"] == "rdkafka").context("no package rdkafka")?;
-        let manifest = Path::new(rdkafka["manifest_path"].as_str().context("no manifest")?);
+        let manifest = Path::new(rdkafka["manifest_path"].as_str().context("rdkafka has no manifest path")?);
         let mut copy = Command::new("cp");
         copy.arg("-R").arg(manifest.parent().context("the manifest has no parent directory")?).arg("crate");
         run(copy, here)?;
         let mut test = cargo(&["test", "--locked", "--no-run", "--test", "*", "--message-format", "json"]);
-        // Uses its own target directory instead of one inherited from the environment or a configuration file.
+        // Use a separate target directory, not one inherited from the environment or a configuration file.
         test.env("CARGO_TARGET_DIR", here.join("target"));
         let messages = run(test, &here.join("crate"))?;
         std::fs::create_dir(here.join("bin"))?;

@@ -21,7 +21,8 @@ pub enum Verdict {
     /// Passes against Apache Kafka, but not yet against Ottla. The reason names what is missing. The number of these
     /// lines may only shrink.
     NotYet,
-    /// Fails or is skipped against Apache Kafka here, so it is not run. The reason describes what was observed.
+    /// Fails or is skipped against Apache Kafka in this test setup, so it is not run. The reason describes what was
+    /// observed.
     KafkaFails,
     /// Does not use the broker under test, so it is not run.
     NoBroker,
@@ -44,7 +45,7 @@ pub fn read(text: &'static str) -> Result<Vec<Row>> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut rows: Vec<Row> = Vec::new();
     for line in lines {
-        let row = row(line).with_context(|| format!("the line `{line}`"))?;
+        let row = row(line).with_context(|| format!("invalid line `{line}`"))?;
         ensure!(rows.iter().all(|other| other.test != row.test), "{} is listed twice", row.test);
         rows.push(row);
     }
@@ -53,7 +54,7 @@ pub fn read(text: &'static str) -> Result<Vec<Row>> {
 
 fn row(line: &'static str) -> Result<Row> {
     let (verdict, rest) = line.split_once(char::is_whitespace).context("nothing follows the verdict")?;
-    let (seconds, rest) = rest.trim_start().split_once(char::is_whitespace).context("no test")?;
+    let (seconds, rest) = rest.trim_start().split_once(char::is_whitespace).context("the test name is missing")?;
     let (test, reason) = rest.trim_start().split_once(char::is_whitespace).unwrap_or((rest.trim_start(), ""));
     let reason = reason.trim_start();
     let verdict = match verdict {

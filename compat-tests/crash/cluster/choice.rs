@@ -1,4 +1,4 @@
-//! Failures that are injected in a round, and the selection of the affected node.
+//! The failures that a round of the cluster crash test can inject, and the selection of the affected node.
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::ElectLeadersRequest;
@@ -15,7 +15,7 @@ pub enum Act {
     Term,
     /// SIGSTOP of one node for longer than its broker session timeout.
     Pause,
-    /// SIGKILL of one node, whose logs are truncated or corrupted at the end before its restart.
+    /// SIGKILL of one node. The tails of its logs are truncated or corrupted before it restarts.
     Torn,
     /// SIGKILL of two nodes.
     Two,
@@ -106,7 +106,7 @@ impl Cluster<'_> {
         self.choose_by(1)
     }
 
-    /// Selects this node.
+    /// Selects the node `id`.
     pub fn choose_node(&self, id: i32) -> Result<Target> {
         let partitions = self.wait_in_sync()?;
         let controller = state::active_controller(&mut self.connect_except(0)?)?;
@@ -124,7 +124,7 @@ impl Cluster<'_> {
             2 => ids.iter().copied().min_by_key(leads),
             _ => ids.get(self.rng.index(ids.len())).copied(),
         };
-        Ok(described(id.context("no nodes")?, controller, partitions))
+        Ok(described(id.context("the cluster has no nodes")?, controller, partitions))
     }
 }
 

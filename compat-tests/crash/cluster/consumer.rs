@@ -19,7 +19,7 @@ const WAIT_MS: i32 = 300;
 /// Time without a record after which the consumer looks for another leader, as clients do after
 /// `metadata.max.age.ms`.
 const LEADER_CHECK: Duration = Duration::from_secs(2);
-/// Error codes of a leader change, which are retried.
+/// The error codes that a leader change can cause. The consumer retries after these.
 const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];
 
 /// Consumes until the test is over and all records are read. Returns the checksum of the record at each offset.
@@ -80,7 +80,7 @@ fn with_leader(
 /// Returns the high watermark and the records, or `None` if the partition has another leader.
 fn fetched(mut response: Bytes) -> Result<Option<(i64, Bytes)>> {
     ResponseHeader::decode(&mut response, 1)?;
-    let body = FetchResponse::decode(&mut response, frames::FETCH).context("a Fetch response")?;
+    let body = FetchResponse::decode(&mut response, frames::FETCH).context("cannot decode the Fetch response")?;
     let part = body.responses.into_iter().flat_map(|topic| topic.partitions).next();
     let code = part.as_ref().map_or(body.error_code, |part| part.error_code);
     match (code, part) {
@@ -95,11 +95,11 @@ fn add_records(partition: i32, consumed: &mut Vec<u32>, bytes: &[u8]) -> Result<
     for (offset, value) in records(bytes)? {
         let next = i64::try_from(consumed.len())?;
         if offset < next {
-            // The batch starts below the fetch offset.
+            // Skip records that were already consumed: a batch may start below the fetch offset.
             continue;
         }
         if offset > next {
-            bail!("offset {offset} instead of {next}");
+            bail!("expected offset {next}, but received {offset}");
         }
         let text = String::from_utf8_lossy(value.get(..40).unwrap_or(&value)).into_owned();
         if !text.starts_with(&format!("{partition}:{next}:")) {

@@ -15,7 +15,7 @@ impl Figures {
     /// Returns a table with one line for each name: count, median, 90th percentile, and maximum.
     pub fn lines(&self) -> Vec<String> {
         let width = self.0.keys().map(String::len).max().unwrap_or_default();
-        let head = format!("{:width$} {:>6} {:>9} {:>9} {:>9}", "in ms", "times", "median", "9 of 10", "worst");
+        let head = format!("{:width$} {:>6} {:>9} {:>9} {:>9}", "in ms", "count", "median", "p90", "worst");
         let line = |(name, all): (&String, &Vec<Duration>)| {
             let mut all = all.clone();
             all.sort();

@@ -1,5 +1,5 @@
-//! A round in which the only log directory of a node is on a full disk, so that the node exits. Then space is freed and
-//! the node is restarted.
+//! A crash test round that fills the disk of a node's only log directory, so that the node exits. Then space is freed
+//! and the node is restarted.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ const SIZE: &str = "size=256m";
 /// Time limit for a node to exit by itself once its disk is full.
 const ENDS: Duration = Duration::from_secs(20);
 
-/// A small tmpfs that is mounted over a directory. Dropping it unmounts it.
+/// A small tmpfs that is mounted over a directory. It is unmounted on drop.
 #[derive(Debug)]
 pub struct SmallDisk(PathBuf);
 
@@ -65,7 +65,7 @@ impl Cluster<'_> {
         let target = self.choose_node(1)?;
         let id = target.id;
         let event = format!("{id} ({}) has a full disk", target.role);
-        let disk = self.disk.as_ref().context("no small disk")?;
+        let disk = self.disk.as_ref().context("no small disk is mounted")?;
         let at = self.run.now();
         self.timelines.iter().for_each(|timeline| timeline.discard_before(at));
         disk.fill()?;
@@ -78,7 +78,7 @@ impl Cluster<'_> {
         summary += &format!(" in no ISR after {} ms;", ms(removed));
         summary += &format!(" exited with {ended};");
         self.nodes.kill(id)?;
-        self.disk.as_ref().context("no small disk")?.clear()?;
+        self.disk.as_ref().context("no small disk is mounted")?.clear()?;
         let (back, again) = self.restart(id)?;
         self.figures.add("back in every ISR after a full disk", back);
         self.figures.add("longest response gap while one comes back", again);

@@ -20,7 +20,7 @@ impl Cluster<'_> {
         self.kill_chosen(&target, act)
     }
 
-    /// Does the same as [`Cluster::kill_round`] with this node.
+    /// Like [`Cluster::kill_round`], but sends the signal to node `id`.
     pub fn kill_node(&mut self, id: i32, act: Act) -> Result<String> {
         let target = self.choose_node(id)?;
         self.kill_chosen(&target, act)
@@ -123,7 +123,7 @@ impl Cluster<'_> {
         self.timelines.iter().map(|timeline| timeline.longest_gap(from, to)).max().unwrap_or_default()
     }
 
-    /// Damages the logs of a stopped node as a power failure would. The other replicas have all its records.
+    /// Damages the logs of a stopped node as a power failure would. The other replicas still have all the records.
     fn damage_logs(&mut self, id: i32) -> Result<String> {
         let log_dir = self.nodes.log_dir(id)?;
         let mut summary = String::new();

@@ -14,7 +14,7 @@ use crate::pause;
 
 /// Number of bytes that are forwarded at a time.
 const CHUNK: usize = 2_000;
-/// Highest number of such chunks in flight on one connection.
+/// Maximum number of chunks in flight on one connection.
 const MAX_IN_FLIGHT: usize = 1_000;
 
 /// Delay and bandwidth of a network's links. Each pair of nodes has one link in each direction.
@@ -50,7 +50,7 @@ impl Links {
                         break;
                     }
                 }
-                // The connections may be closed already.
+                // Ignore errors: the connections may be closed already.
                 let _ = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
             });
             let mut buffer = [0; CHUNK];

@@ -56,7 +56,7 @@ impl Member {
         }
     }
 
-    /// Returns the number of acknowledged commits.
+    /// Returns the last acknowledged offset. Each commit attempt advances the offset by one.
     pub fn acknowledged(&self) -> i64 {
         self.acknowledged
     }
@@ -106,7 +106,7 @@ impl Member {
             match self.commit_next(&mut connection)? {
                 0 => timeline.record(sent, run.now()),
                 code if REJOIN.contains(&code) => self.generation = -1,
-                code if RETRIABLE.contains(&code) => bail!("returned error {code}"),
+                code if RETRIABLE.contains(&code) => bail!("OffsetCommit returned error {code}"),
                 code => return Ok(Some(format!("OffsetCommit returned error {code}"))),
             }
             pause::short();
@@ -140,7 +140,7 @@ impl Member {
     /// The coordinator rejects the member, or does not respond.
     pub fn join(&mut self, connection: &mut Connection) -> Result<()> {
         let protocol = JoinGroupRequestProtocol::default().with_name("range".into()).with_metadata(Bytes::from_static(
-            // Version 0, one topic, no user data.
+            // A ConsumerProtocolSubscription v0 with one topic and no user data.
             b"\0\0\0\0\0\x01\0\x03raw\0\0\0\0",
         ));
         let request = JoinGroupRequest::default()
@@ -194,7 +194,7 @@ impl Member {
             .with_topics(vec![topic]);
         let response = connection.call(7, &request)?;
         let part = response.topics.iter().flat_map(|topic| &topic.partitions).next();
-        Ok(part.context("a response without a partition")?.error_code)
+        Ok(part.context("the OffsetCommit response has no partition")?.error_code)
     }
 }
 

@@ -11,7 +11,7 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin};
 
-/// Request timeout. A paused node accepts connections and never responds; then the next node is used.
+/// Request timeout, after which the next node is tried. A paused node accepts connections but never responds.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Time limit for a new topic to get a leader that responds, on a busy machine.
 const SERVED: Duration = Duration::from_secs(60);
@@ -75,7 +75,7 @@ impl<'a> MetadataClient<'a> {
         let found = partitions.find(|it| it.partition_index == partition).context("no such partition")?;
         let leader = response.brokers.iter().find(|broker| broker.node_id == found.leader_id);
         let Some(leader) = leader else {
-            // Other nodes may know the leader already.
+            // Ask another node next time: it may know the leader already.
             self.skip_node();
             anyhow::bail!("{topic}-{partition} has no leader");
         };
@@ -86,12 +86,12 @@ impl<'a> MetadataClient<'a> {
     /// and accept the second one a moment later.
     ///
     /// # Errors
-    /// Time limit exceeded.
+    /// A leader does not respond within the time limit.
     pub fn wait_served(&mut self, topic: &str, partitions: i32) -> Result<()> {
         let since = Stopwatch::start();
         for partition in 0..partitions {
             while !self.is_served(topic, partition).unwrap_or(false) {
-                ensure!(since.left_of(SERVED).is_some(), "the leader of {topic}-{partition} does not serve it in time");
+                ensure!(since.left_of(SERVED).is_some(), "the leader of {topic}-{partition} was not ready in time");
                 pause::short();
             }
         }

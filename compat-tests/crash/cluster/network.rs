@@ -30,7 +30,7 @@ impl Network {
         Self { links: Some(links), ..Self::default() }
     }
 
-    /// Opens a port that forwards connections to `port` of `node`. The new port stays open until the test process
+    /// Opens a port that forwards connections to `port` on `node`. The new port stays open until the test process
     /// exits.
     ///
     /// # Errors
@@ -42,7 +42,7 @@ impl Network {
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let network = Arc::clone(&network);
-                // An error ends only this connection, and the nodes see it closed.
+                // Ignore the thread's result: an error only closes this one connection.
                 thread::spawn(move || network.join(stream, proxy_port, node, port));
             }
         });
@@ -97,7 +97,7 @@ impl Network {
                 break;
             }
         }
-        // The connections may be closed already.
+        // Ignore errors: the connections may be closed already.
         let _ = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
     }
 
@@ -111,7 +111,7 @@ impl Network {
         let ends = format!("0100007F:{port:04X} 0100007F:{proxy_port:04X}");
         let table = fs::read_to_string("/proc/net/tcp")?;
         let row = table.lines().find(|line| line.contains(&ends)).context("the connection has ended")?;
-        let socket = format!("socket:[{}]", row.split_whitespace().nth(9).context("no inode")?);
+        let socket = format!("socket:[{}]", row.split_whitespace().nth(9).context("the socket has no inode")?);
         let processes = lock(&self.processes).clone();
         let has = |process: &u32| {
             let mut open = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();

@@ -207,7 +207,7 @@ impl Nodes {
         Ok(())
     }
 
-    /// Cuts the power of a node, whose log directory is on this disk.
+    /// Simulates a power cut on a node. `disk` must hold the node's log directory.
     ///
     /// # Errors
     /// The node is not running, or the disk cannot be shut down.

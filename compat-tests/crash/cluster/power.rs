@@ -21,7 +21,8 @@ use crate::rng::Rng;
 const SYNCED: (&str, &str) = ("log.flush.interval.messages", "1");
 const KEY: &str = "retention.ms";
 
-/// Runs rounds of each kind, or of the selected one.
+/// Runs rounds that cut the power of a truncated follower, of one node, and of all nodes. If `plan.act` is set, runs
+/// only that kind of round.
 ///
 /// # Errors
 /// A record or offset is lost, duplicated or moved, or a partition does not become available again.
@@ -86,8 +87,8 @@ impl Cluster<'_> {
         }
         self.nodes.cut_power(id, self.disks.get(&id).context("no disk")?)?;
         summary += &format!("{event}:");
-        // A node that restarts immediately may still be in every ISR, and lead partitions, with fewer records than it
-        // had.
+        // In a third of the rounds, restart the node immediately. It may then still be a leader or an ISR member,
+        // although it has lost records.
         if self.rng.below(3) == 0 {
             summary += " back at once;";
         } else {
@@ -98,7 +99,7 @@ impl Cluster<'_> {
         self.restore(id)?;
         let from = self.run.now();
         let (_, again) = self.restart(id)?;
-        // The other nodes may not have noticed that a node was down for a moment.
+        // After a brief outage the node may never have left the ISRs, so also wait until every client gets responses.
         self.wait_in_sync().with_context(|| format!("after the {event}"))?;
         let back = self.run.now().saturating_sub(from);
         self.figures.add("back in every ISR after a power cut", back);
@@ -124,8 +125,8 @@ impl Cluster<'_> {
         let mut left = ids.clone();
         let mut summary = "power cut of all nodes".to_owned();
         if self.rng.below(2) == 0 {
-            // The active controller loses power first. When the other nodes follow, they may be electing a leader, or
-            // may already have written records that the old controller lacks.
+            // Cut the power of the active controller first. When the other nodes lose power, they may be electing a
+            // leader, or may already have written records that the old controller lacks.
             left.retain(|id| *id != controller);
             self.nodes.cut_power(controller, self.disks.get(&controller).context("no disk")?)?;
             let later = Duration::from_millis(self.rng.below(1500));

@@ -20,12 +20,12 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// Error codes that are retried: the leader has changed, too few replicas are in sync, or the request has timed out.
 const RETRIABLE: [i16; 10] = [3, 5, 6, 7, 8, 19, 20, 56, 74, 75];
 
-/// Produces until no more records are wanted, and all are acknowledged.
+/// Produces until the test run wants no more records and every record sent has been acknowledged.
 pub fn run(run: &TestRun, load: &mut Load, timeline: &Timeline, mut rng: Rng) {
     let mut metadata_client = MetadataClient::new(run, load.number);
     while run.wants_records() || load.pending() > 0 {
         let before = load.acknowledged();
-        // Unexpected error codes are kept in `load.fault`.
+        // Retry after an error. Only a fault, such as an unexpected error code, ends the test (`load.fault`).
         let ended = with_leader(run, load, timeline, &mut rng, &mut metadata_client);
         if ended.is_err() && load.acknowledged() == before {
             metadata_client.skip_node();
@@ -49,7 +49,7 @@ fn with_leader(
 ) -> Result<()> {
     let mut connection = Connection::open_with_timeout(&metadata_client.leader(TOPIC, load.partition)?, TIMEOUT)?;
     let mut sent = VecDeque::new();
-    // Pause after each burst of batches, to leave CPU time for the nodes on the same machine.
+    // Pause after each acknowledgement, to leave CPU time for the nodes on the same machine.
     loop {
         let burst = 1 + rng.index(IN_FLIGHT);
         while sent.len() < burst && (sent.len() < load.pending() || run.wants_records()) {
@@ -61,9 +61,9 @@ fn with_leader(
         }
         let Some(at) = sent.pop_front() else { return Ok(()) };
         let (_, parts) = frames::decode_produce(connection.receive()?)?;
-        let (_, code, offset) = parts.first().copied().context("a response without a partition")?;
+        let (_, code, offset) = parts.first().copied().context("the Produce response has no partition")?;
         if RETRIABLE.contains(&code) {
-            bail!("returned error {code}");
+            bail!("Produce returned error {code}");
         }
         if code != 0 {
             load.fault = Some(format!("producer {} got error {code}", load.number));

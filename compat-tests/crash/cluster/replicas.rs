@@ -8,10 +8,10 @@ use super::nodes::Nodes;
 use crate::kit::segments::segments;
 use crate::raw::split_batches;
 
-/// Compares the partitions of these topics. Returns their number of batches. The nodes must be stopped.
+/// Compares the replicas of these topics. Returns the number of batches per node. The nodes must be stopped.
 ///
 /// # Errors
-/// The first batch that differs between two nodes.
+/// Two replicas differ. The error describes the first difference.
 pub fn compare(nodes: &Nodes, topics: &[(&str, i32)]) -> Result<u64> {
     let dirs = nodes.ids().into_iter().map(|id| Ok((id, nodes.log_dir(id)?))).collect::<Result<Vec<_>>>()?;
     let (first, others) = dirs.split_first().context("no nodes")?;

@@ -29,7 +29,7 @@ pub fn partitions(connection: &mut Connection) -> Result<Partitions> {
     let ids = |ids: &[kafka_protocol::messages::BrokerId]| ids.iter().map(|id| id.0).collect();
     let mut found = BTreeMap::new();
     for topic in &response.topics {
-        let name = topic.name.as_ref().context("a topic without a name")?.as_str().to_owned();
+        let name = topic.name.as_ref().context("a topic in the response has no name")?.as_str().to_owned();
         for it in &topic.partitions {
             let (replicas, in_sync) = (ids(&it.replica_nodes), ids(&it.isr_nodes));
             found.insert(

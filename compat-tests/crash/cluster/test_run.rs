@@ -1,4 +1,4 @@
-//! State that all clients of a test share: clock, addresses, faults, and the signals to stop.
+//! State that all clients of a test share: clock, addresses, the faults that they have found, and the signals to stop.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -14,7 +14,7 @@ use crate::pause;
 #[derive(Debug)]
 pub struct TestRun {
     pub watch: Stopwatch,
-    /// Addresses for clients.
+    /// The broker addresses that clients connect to.
     pub addresses: Vec<String>,
     no_more_records: AtomicBool,
     over: AtomicBool,
@@ -46,7 +46,7 @@ impl TestRun {
         !self.no_more_records.load(Ordering::Acquire)
     }
 
-    /// Ends all clients; consumers end when they have read everything.
+    /// Tells all clients to stop. Consumers first read to the end of their partitions.
     pub fn end(&self) {
         self.no_more_records();
         self.over.store(true, Ordering::Release);
@@ -72,7 +72,7 @@ impl TestRun {
         Ok(())
     }
 
-    /// Adds a fault, which fails the test.
+    /// Records a fault: incorrect behaviour that a client has observed. Any fault fails the test.
     pub fn fault(&self, text: String) {
         self.faults.lock().unwrap_or_else(PoisonError::into_inner).push(text);
     }

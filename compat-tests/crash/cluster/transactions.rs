@@ -30,7 +30,7 @@ const PARTITIONS: i32 = 4;
 /// Topic whose offsets are committed in transactions. Nothing is read from it.
 const INPUT: &str = super::TOPIC;
 const PRODUCERS: usize = 6;
-/// Time limit for a request, and for the end of all transactions.
+/// Time limit for a request, and for all open transactions to end.
 const LIMIT: Duration = Duration::from_secs(60);
 /// Topics whose replicas are compared on all nodes at the end.
 const TOPICS: &[(&str, i32)] = &[(TOPIC, PARTITIONS), ("__transaction_state", 50)];
@@ -146,7 +146,7 @@ fn wait_for_ends(run: &TestRun, history: &mut History) -> Result<()> {
     Ok(())
 }
 
-/// Returns the last stable offset or the high watermark of a partition.
+/// Returns a partition's last stable offset if `is_stable`, otherwise its high watermark.
 fn end(connection: &mut Connection, partition: i32, is_stable: bool) -> Result<i64> {
     let part = ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(-1);
     let topic = ListOffsetsTopic::default().with_name(admin::name(TOPIC)).with_partitions(vec![part]);

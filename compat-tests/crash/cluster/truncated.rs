@@ -45,15 +45,15 @@ pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result
         produce(&mut connection, &topic, -1, (1, 10))?;
         nodes.process(OTHER)?.pause();
         let surplus = produce(&mut connection, &topic, 1, SURPLUS)?;
-        // A controlled shutdown writes the recovery point. The other node then becomes leader without the surplus
-        // records.
+        // Shut the leader down cleanly, so that it checkpoints its recovery point. The other node then becomes leader
+        // without the surplus records.
         nodes.terminate(CUT)?;
         nodes.process(OTHER)?.resume();
         wait_until(&nodes, &topic, "the second replica leads", |it| it.leader == OTHER)?;
         nodes.spawn(CUT)?;
-        wait_until(&nodes, &topic, "both are in sync", |it| it.in_sync.len() == 2)?;
+        wait_until(&nodes, &topic, "both replicas are in sync", |it| it.in_sync.len() == 2)?;
         let mut connection = Connection::open(&nodes.server(OTHER)?.node.address())?;
-        // A new leader knows its high watermark only after its followers have fetched.
+        // Wait before listing offsets: a new leader knows its high watermark only after its followers have fetched.
         admin::wait_served(&mut connection, &topic, 1)?;
         let common = admin::end_offsets(&mut connection, &topic, 1)?.pop().flatten().context("no log end offset")?;
         let end = produce(&mut connection, &topic, -1, LATER)?;
@@ -69,7 +69,7 @@ pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result
         );
         nodes.spawn(CUT)?;
         nodes.server(CUT)?.node.wait_until_ready(nodes.process(CUT)?)?;
-        wait_until(&nodes, &topic, "both are in sync again", |it| it.in_sync.len() == 2)?;
+        wait_until(&nodes, &topic, "both replicas are in sync again", |it| it.in_sync.len() == 2)?;
         elect_preferred_leader(&nodes, &topic)?;
         let mut connection = Connection::open(&nodes.server(CUT)?.node.address())?;
         let found = verify::read(&mut connection, &topic, 0).with_context(|| format!("round {round}: {summary}"))?;
@@ -115,7 +115,8 @@ fn create(connection: &mut Connection, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// Produces batches of many small records, or of one large record each. Returns the log end offset.
+/// Produces batches of `size` one-byte records or, if `size` exceeds 1,000, of one record of `size` bytes. Returns the
+/// log end offset.
 fn produce(connection: &mut Connection, topic: &str, acks: i16, (batches, size): (usize, usize)) -> Result<i64> {
     let values = if size > 1000 { vec![vec![7; size]] } else { vec![vec![1]; size] };
     let mut end = 0;
@@ -130,7 +131,7 @@ fn produce(connection: &mut Connection, topic: &str, acks: i16, (batches, size):
     Ok(end)
 }
 
-/// Waits until the partition's state satisfies `holds`, according to any running node.
+/// Waits until the partition's state satisfies `holds`, according to at least one running node.
 fn wait_until(nodes: &Nodes, topic: &str, what: &str, holds: impl Fn(&PartitionState) -> bool) -> Result<()> {
     let since = Stopwatch::start();
     loop {
@@ -152,7 +153,7 @@ fn wait_until(nodes: &Nodes, topic: &str, what: &str, holds: impl Fn(&PartitionS
     }
 }
 
-/// Elects the truncated replica as leader again, so that its log is read.
+/// Elects the truncated replica as leader again, so that the test can fetch from its log.
 fn elect_preferred_leader(nodes: &Nodes, topic: &str) -> Result<()> {
     let mut connection = Connection::open(&nodes.server(OTHER)?.node.address())?;
     let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);

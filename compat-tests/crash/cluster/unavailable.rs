@@ -64,10 +64,10 @@ impl Cluster<'_> {
         for (partition, acknowledged) in (0..).zip(acknowledged) {
             if target.leads(TOPIC, partition) {
                 let found = verify::read(&mut connection, TOPIC, partition)
-                    .with_context(|| format!("{TOPIC}-{partition} of {left}, the last node"))?;
+                    .with_context(|| format!("cannot read {TOPIC}-{partition} from surviving node {left}"))?;
                 ensure!(
                     found.len() as u64 >= acknowledged,
-                    "{TOPIC}-{partition} of {left}, the last node, has {} readable records, but {acknowledged} are acknowledged",
+                    "{TOPIC}-{partition} on node {left} has {} readable records, but {acknowledged} were acknowledged",
                     found.len()
                 );
                 read += found.len();
@@ -83,7 +83,7 @@ impl Cluster<'_> {
         self.figures.add("all available after two came back", back);
         let event = format!("SIGKILL of all but {left} ({})", target.role);
         Ok(format!(
-            "{event}: nothing acknowledged, {read} records read; all available {} ms after the start of both",
+            "{event}: nothing acknowledged, {read} records read; all available {} ms after both were restarted",
             ms(back)
         ))
     }

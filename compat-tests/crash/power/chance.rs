@@ -9,7 +9,7 @@ use crate::rng::Rng;
 
 /// Syncs random files of a log directory until `stop` is set.
 pub fn run(dir: &Path, mut rng: Rng, stop: &AtomicBool) {
-    // Some rounds sync no file, others many.
+    // Pick a random frequency, so that some rounds of the test sync no files and others sync many.
     let frequency = rng.below(4);
     while !stop.load(Ordering::Relaxed) {
         if rng.below(12) < frequency * frequency {
@@ -22,7 +22,7 @@ pub fn run(dir: &Path, mut rng: Rng, stop: &AtomicBool) {
 /// Syncs one file of a random partition.
 pub fn write(dir: &Path, rng: &mut Rng) {
     let file = random_entry(dir, rng).and_then(|partition| random_entry(&partition, rng));
-    // The file may have been deleted meanwhile, and the disk may have lost its power.
+    // Ignore errors: the file may have been deleted meanwhile, or the test may have cut the disk's power.
     let _ = file.and_then(|path| std::fs::File::open(path).ok()).map(|file| file.sync_data());
 }
 

@@ -31,7 +31,7 @@ pub struct TopicChanges {
 impl TopicChanges {
     /// Changes topics until `stop` is set or the connection breaks.
     pub fn run(&mut self, address: &str, stop: &AtomicBool) {
-        // The connection breaks with the power cut.
+        // Ignore the error: the power cut is expected to break the connection.
         let _ = self.change(address, stop);
     }
 
@@ -70,7 +70,7 @@ impl TopicChanges {
         self.acknowledged += 1;
     }
 
-    /// Compares the metadata with the responses, and waits until each topic has a leader that responds. Accepts either
+    /// Checks that all acknowledged changes were kept, and waits until each topic's leader responds. Accepts either
     /// outcome of the request that was in flight.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Offsets committed until a power cut. The surviving offset must have been sent, and must not be older than the last
+//! Commits offsets until a power cut. The surviving offset must have been sent, and must not be older than the last
 //! one known to be on disk.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,7 +30,7 @@ impl Commits {
 
     /// Commits until `stop` is set or the connection breaks.
     pub fn run(&mut self, address: &str, stop: &AtomicBool) {
-        // The connection breaks with the power cut.
+        // Ignore the error: the power cut is expected to break the connection.
         let _ = self.commit(address, stop);
     }
 
@@ -55,7 +55,7 @@ impl Commits {
     /// must survive later power cuts.
     ///
     /// # Errors
-    /// The offset was never committed, or is older than one that was on disk.
+    /// The offset was never sent, or is older than one that was on disk.
     pub fn check(&mut self, connection: &mut Connection) -> Result<()> {
         admin::wait_for_coordinator(connection, GROUP)?;
         let topic =
@@ -66,7 +66,7 @@ impl Commits {
         let (code, found) = (response.error_code.max(part.error_code), part.committed_offset.max(0));
         ensure!(
             code == 0 && (self.synced..=self.sent).contains(&found),
-            "{found} is committed (error {code}), {} was on disk, {} was sent",
+            "OffsetFetch returned offset {found} (error {code}); expected {} (last on disk) to {} (last sent)",
             self.synced,
             self.sent
         );

@@ -9,7 +9,7 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::rng::Rng;
 
-/// Size of the image. The file is sparse, so only written blocks take space.
+/// Size of the disk image. The file is sparse, so only written blocks take space.
 const SIZE: u64 = 1 << 30;
 /// Time limit for the kernel to release a file system after the processes that used it were killed.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
@@ -20,7 +20,7 @@ const SHUTDOWN: &str = "use Fcntl; sysopen(my $dir, $ARGV[0], O_RDONLY) or die \
                         my $flag = pack('L', 2); ioctl($dir, 0x8004587d, $flag) or die \"ioctl: $!\\n\";";
 
 /// Mount options for ext4. The journal is committed only every ten minutes, so that few writes reach the disk by
-/// chance. With `auto_da_alloc`, its default, ext4 writes a file's data before a rename that replaces another file,
+/// chance. With `auto_da_alloc` (the default), ext4 writes a file's data before a rename that replaces another file,
 /// which hides a missing sync. `nodelalloc` writes the data of all files with each journal commit. `data=writeback`
 /// together with `nodelalloc` is left out: files would show blocks of deleted files, which no log can distinguish from
 /// its own data.
@@ -151,8 +151,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // The loop device is released with the mount. The unmount is lazy, because a process may still be using the
-        // disk.
+        // Unmount lazily, because a process may still be using the disk. Unmounting also releases the loop device.
         let _ = Command::new("umount").arg("-l").arg(&self.at).output();
     }
 }
@@ -190,7 +189,7 @@ pub fn test_power_loss(kind: FileSystem, dir: &Path, rng: &mut Rng) -> Result<()
             disk.text(),
             left.len()
         );
-        ensure!(!lost.exists(), "{}: a file that was never synced is there after a cut", disk.text());
+        ensure!(!lost.exists(), "{}: a file that was never synced survived the power cut", disk.text());
         std::fs::remove_file(&synced)?;
     }
     Ok(())

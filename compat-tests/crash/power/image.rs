@@ -1,4 +1,5 @@
-//! Files of a log directory that the clean shutdown file vouches for, before and after a power cut.
+//! Compares the files of a log directory before and after a power cut. If the clean shutdown file survives the cut, the
+//! logs and checkpoints must be unchanged.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -44,7 +45,7 @@ impl Image {
     pub fn verify_unchanged(&self, dir: &Path) -> Result<()> {
         let Self(now) = Self::of(dir)?;
         let changed = self.0.iter().filter(|(path, was)| now.get(*path) != Some(*was));
-        // One file of each kind is enough for the message.
+        // To keep the message short, report one file per extension (or per name, for files without an extension).
         let (mut count, mut kinds) = (0, BTreeMap::new());
         for (path, was) in changed {
             count += 1;

@@ -11,13 +11,13 @@ use crate::kit::segments;
 use crate::raw::{Connection, admin};
 
 const PARTITIONS: i32 = 2;
-/// The first partition has two producers, so that their batches interleave.
+/// Number of producers per topic. Two of them share the first partition, so that their batches interleave.
 const PRODUCERS: usize = 3;
 
-/// Flushed with every record: each acknowledged record is on disk.
+/// A topic that is flushed after every record: each acknowledged record is on disk.
 pub const SYNCED: Workload = Workload { topic: "synced", partitions: PARTITIONS, max_batch: 20, make: raw };
-/// Flushed as by default: when a segment rolls, and during a controlled shutdown. The records that survive a power cut
-/// are a prefix of the acknowledged ones.
+/// A topic with the default flush policy: it is flushed when a segment rolls, and during a controlled shutdown. The
+/// records that survive a power cut are a prefix of the acknowledged ones.
 pub const PLAIN: Workload = Workload { topic: "plain", partitions: PARTITIONS, max_batch: 20, make: raw };
 
 /// Small segments, because most bugs show only after segments have rolled.
@@ -78,10 +78,10 @@ impl Records {
     }
 
     /// Reads both topics and compares them with the acknowledgements. The records were just read from the disk, so
-    /// from now on they must be kept. Returns their number.
+    /// they must survive later power cuts too. Returns the number of records read.
     ///
     /// # Errors
-    /// The first record that is lost, duplicated, moved or out of order.
+    /// A record is lost, duplicated, at the wrong offset or out of order.
     pub fn check(&mut self, connection: &mut Connection) -> Result<u64> {
         let mut total = 0;
         for workload in [SYNCED, PLAIN] {
@@ -146,7 +146,7 @@ mod tests {
     fn a_plain_topic_may_lose_its_last_records_and_a_synced_one_none() {
         let all = ["0:0:", "0:1:", "0:2:", "0:3:", "0:4:"];
         assert_eq!(check(PLAIN, &all[..3]), Ok((1, 3)), "the producer should resume after the surviving records");
-        assert_eq!(check(PLAIN, &all), Ok((0, 5)), "an unacknowledged record may be there");
+        assert_eq!(check(PLAIN, &all), Ok((0, 5)), "an unacknowledged record should be allowed to survive");
         assert_eq!(check(SYNCED, &all[..4]), Ok((0, 5)));
         assert!(check(SYNCED, &all[..3]).is_err_and(|error| error.contains("acknowledged at offset 3")));
         assert!(check(PLAIN, &all[..0]).is_err_and(|error| error.contains("was on disk")));

@@ -95,13 +95,13 @@ fn classic_member_joins(client: &mut Client) -> Result<()> {
     )?;
     client.send("a consumer member", 5, &sync(group, "a", generation))?;
     client.send("heartbeat", 4, &lives(group, classic, generation))?;
-    client.send("stale", 4, &lives(group, classic, generation - 1))?;
+    client.send("heartbeat in a stale generation", 4, &lives(group, classic, generation - 1))?;
     client.send("an unknown member", 4, &lives(group, "stranger", generation))?;
     client.send("a consumer member", 4, &lives(group, "a", generation))?;
     send(client, "the consumer member gets its new assignment", &heartbeat(group, "a", 2))?;
     send(client, "the consumer member revokes", &owns(heartbeat(group, "a", 2), &[(id, &[0, 1])]))?;
     client.send("a partition is free", 4, &lives(group, classic, generation))?;
-    client.send("before it joins", 5, &sync(group, classic, generation))?;
+    client.send("syncs before it rejoins", 5, &sync(group, classic, generation))?;
     client.send("joins for the partition", 9, &join(group, classic, &[]))?;
     client.send("gets the partition", 5, &sync(group, classic, generation))?;
     client.send("heartbeat with the partition", 4, &lives(group, classic, generation))?;
@@ -113,14 +113,14 @@ fn classic_member_joins(client: &mut Client) -> Result<()> {
             &DescribeGroupsRequest::default().with_groups(vec![GroupId(s(group))]),
         )?;
     }
-    // After a third member joins, the partitions must be redistributed.
+    // Add a third member, so that the classic member has to revoke a partition.
     send(client, "a third member", &joins(group, "c", &[TOPIC]))?;
     client.send("must revoke partitions", 4, &lives(group, classic, generation))?;
     client.send("must join first", 5, &sync(group, classic, generation))?;
     client.send("joins with its partitions", 9, &join(group, classic, &[2, 3]))?;
     describe(client, "the classic member revokes", group)?;
     let response = client.call(9, &join(group, classic, &[2]))?;
-    client.send("gets the rest", 5, &sync(group, classic, response.generation_id))?;
+    client.send("gets its remaining partitions", 5, &sync(group, classic, response.generation_id))?;
     client.send("heartbeat with fewer partitions", 4, &lives(group, classic, response.generation_id))?;
     client.send(
         "consumer and unknown members leave",
@@ -128,8 +128,8 @@ fn classic_member_joins(client: &mut Client) -> Result<()> {
         &leave(group, &[("c", None), ("stranger", None), ("", Some("one"))]),
     )?;
     describe(client, "one member was removed", group)?;
-    // After the last consumer member leaves, the group is downgraded to a classic group.
-    send(client, "the last consumer", &heartbeat(group, "a", -1))?;
+    // Remove the last consumer member, which downgrades the group to a classic group.
+    send(client, "the last consumer member leaves", &heartbeat(group, "a", -1))?;
     describe(client, "no consumer group any more", group)?;
     client.send_sorted(
         "a classic group again",
@@ -137,18 +137,18 @@ fn classic_member_joins(client: &mut Client) -> Result<()> {
         &DescribeGroupsRequest::default().with_groups(vec![GroupId(s(group))]),
         |_| {},
     )?;
-    client.send("heartbeat after all", 4, &lives(group, classic, response.generation_id))?;
+    client.send("heartbeat after the downgrade", 4, &lives(group, classic, response.generation_id))?;
     client.send("leaves", 5, &leave(group, &[(classic, None)]))?;
     Ok(())
 }
 
-/// A consumer member joins a classic group, which is upgraded, and leaves it again.
+/// A consumer member joins a classic group, which upgrades the group. Then both members leave.
 fn upgraded(client: &mut Client) -> Result<()> {
     let group = "c-upgraded";
     let first = client.call(9, &join(group, "", &[]))?.member_id;
     let classic = first.as_str();
-    client.send("alone", 9, &join(group, classic, &[]))?;
-    send(client, "before it has its assignment", &heartbeat(group, "a", 3))?;
+    client.send("the classic member joins alone", 9, &join(group, classic, &[]))?;
+    send(client, "consumer heartbeat before the classic member syncs", &heartbeat(group, "a", 3))?;
     let assigned = {
         let mut bytes = vec![0, 1, 0, 0, 0, 1, 0, TOPIC.len() as u8];
         bytes.extend(TOPIC.as_bytes());
@@ -165,9 +165,9 @@ fn upgraded(client: &mut Client) -> Result<()> {
     let response = client.call(9, &join(group, classic, &[0, 1]))?;
     client.send("gets the assignment", 5, &sync(group, classic, response.generation_id))?;
     send(client, "the consumer member gets the assignment", &heartbeat(group, "a", 2))?;
-    describe(client, "shared", group)?;
+    describe(client, "the members share the partitions", group)?;
     client.send("leaves", 5, &leave(group, &[(classic, None)]))?;
-    describe(client, "only consumers", group)?;
+    describe(client, "only the consumer member is left", group)?;
     send(client, "leaves", &heartbeat(group, "a", -1))?;
     Ok(())
 }
@@ -186,10 +186,10 @@ fn other_protocol_types(client: &mut Client) -> Result<()> {
     client.send("leaves", 5, &leave(group, &[(&member, None)]))?;
     send(client, "into an empty group", &joins(group, "a", &[TOPIC]))?;
     describe(client, "a consumer group now", group)?;
-    client.send("the protocol type connect again", 9, &odd(""))?;
+    client.send("a connect member joins the consumer group", 9, &odd(""))?;
     send(client, "leaves", &heartbeat(group, "a", -1))?;
     // DescribeGroups is not sent here: Apache Kafka returns the last committed state, which may not reflect this
     // JoinGroup yet.
-    client.send("the protocol type connect into an empty group", 9, &odd(""))?;
+    client.send("a connect member joins the empty group", 9, &odd(""))?;
     Ok(())
 }

@@ -111,7 +111,7 @@ fn by(request: ConsumerGroupHeartbeatRequest, regex: &str) -> ConsumerGroupHeart
     request.with_subscribed_topic_names(None).with_subscribed_topic_regex(Some(s(regex)))
 }
 
-/// A member subscribes with each expression, in a group of its own.
+/// For each expression, a member joins a new group with that subscription, and then leaves.
 pub(super) fn expressions(client: &mut Client) -> Result<()> {
     for (at, regex) in EXPRESSIONS.iter().enumerate() {
         let group = &format!("c-odd-{at}");
@@ -123,39 +123,39 @@ pub(super) fn expressions(client: &mut Client) -> Result<()> {
 
 pub(super) fn resolution(client: &mut Client) -> Result<()> {
     let (id, group) = (client.id(TOPIC)?, "c-pattern");
-    // The expression matches one topic only: the order in which an assignor handles several topics depends on their
-    // ids.
+    // Use an expression that matches only one topic, because the order in which an assignor handles several topics
+    // depends on their ids.
     let pattern = "consume[df]";
     // ConsumerGroupHeartbeat v0 has no `SubscribedTopicRegex` field.
-    send_version(client, "by a pattern, in version 0", 0, &by(joins(group, "a", &[]), pattern))?;
-    send(client, "by a pattern", &by(joins(group, "a", &[]), pattern))?;
+    send_version(client, "joins with a pattern in v0", 0, &by(joins(group, "a", &[]), pattern))?;
+    send(client, "joins with a pattern", &by(joins(group, "a", &[]), pattern))?;
     until_epoch(client, group, 2)?;
     describe(client, "the pattern is resolved", group)?;
     send(client, "gets the matching topic", &heartbeat(group, "a", 1))?;
-    send(client, "another, by the same pattern", &by(joins(group, "b", &[]), pattern))?;
-    send(client, "a third member, by topic name", &joins(group, "c", &[TOPIC]))?;
+    send(client, "a second member joins with the same pattern", &by(joins(group, "b", &[]), pattern))?;
+    send(client, "a third member joins with a topic name", &joins(group, "c", &[TOPIC]))?;
     describe(client, "a pattern and a name", group)?;
-    // A new expression is not resolved until ten seconds after the last resolution.
-    send(client, "by another pattern, too soon", &by(joins(group, "d", &[]), "consumed"))?;
+    // A new expression is not resolved until ten seconds after the last resolution, so `d` gets no partitions yet.
+    send(client, "a fourth member joins with a new pattern", &by(joins(group, "d", &[]), "consumed"))?;
     send(client, "still no partitions", &heartbeat(group, "d", 4))?;
-    describe(client, "two patterns, one unknown", group)?;
+    describe(client, "two patterns, one unresolved", group)?;
     send(client, "gets its new assignment", &heartbeat(group, "a", 2))?;
     send(client, "revokes all partitions", &owns(heartbeat(group, "a", 2), &[]))?;
     send(client, "no pattern any more", &heartbeat(group, "a", 4).with_subscribed_topic_regex(Some(s(""))))?;
     let both = heartbeat(group, "b", 3).with_subscribed_topic_names(Some(vec![name(TOPIC)]));
     send(client, "a pattern and a name in one subscription", &both)?;
-    send(client, "an invalid pattern later", &by(heartbeat(group, "b", 3), "["))?;
+    send(client, "changes to an invalid pattern", &by(heartbeat(group, "b", 3), "["))?;
     send(client, "heartbeat", &owns(heartbeat(group, "b", 3), &[(id, &[])]))?;
-    describe(client, "after changes", group)?;
+    describe(client, "after the subscriptions changed", group)?;
     for member in ["a", "b", "c", "d"] {
         send(client, "leaves", &heartbeat(group, member, -1))?;
     }
-    describe(client, "nobody", group)?;
+    describe(client, "after all pattern subscribers left", group)?;
 
     // A topic that is created later is matched too, but no sooner than ten seconds after the last resolution.
     let group = "c-pattern-later";
     send(client, "a pattern that matches nothing", &by(joins(group, "a", &[]), "later-.*"))?;
-    send(client, "nothing", &heartbeat(group, "a", 1))?;
+    send(client, "heartbeat while no topic matches", &heartbeat(group, "a", 1))?;
     client.create(&[topic("later-1", 1)])?;
     client.id("later-1")?;
     let since = crate::kit::Stopwatch::start();
@@ -166,7 +166,7 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
         }
         crate::pause::short();
     }
-    describe(client, "found later", group)?;
+    describe(client, "the pattern matches the new topic", group)?;
     send(client, "leaves", &heartbeat(group, "a", -1))?;
     Ok(())
 }

@@ -62,7 +62,7 @@ fn stable_group_of_one(client: &mut Client, group: &str, session: i32, rebalance
     Ok(member)
 }
 
-/// Creates a group with two members in generation 2, whose leader, the first member, has not sent assignments yet.
+/// Creates a group with two members in generation 2. The first member is the leader, and has not sent assignments yet.
 /// `session` is the session timeout of the second member.
 fn group_of_two(client: &mut Client, group: &str, session: i32, rebalance: i32) -> Result<(String, String)> {
     let first = stable_group_of_one(client, group, 30_000, rebalance)?;
@@ -70,8 +70,8 @@ fn group_of_two(client: &mut Client, group: &str, session: i32, rebalance: i32) 
     let waiting = client.begin(9, &within(group, &second, session, rebalance))?;
     wait_for(client, group, "PreparingRebalance")?;
     client
-        .send_sorted("the first", 9, &within(group, &first, 30_000, rebalance), |response| response.members.clear())?;
-    client.finish::<JoinGroupRequest>("the second", 9, waiting)?;
+        .send_sorted("the leader", 9, &within(group, &first, 30_000, rebalance), |response| response.members.clear())?;
+    client.finish::<JoinGroupRequest>("the second member joins", 9, waiting)?;
     Ok((first, second))
 }
 
@@ -92,7 +92,7 @@ fn session_timeout(client: &mut Client) -> Result<()> {
     client.send("too late", 5, &synced(group, member, 1, &[]))?;
     client.send("too late", 9, &within(group, member, 2_000, 2_000))?;
     client.send("too late", 5, &leave(group, &[(member, None)]))?;
-    client.send("of all", 8, &fetch(group, None))?;
+    client.send("all offsets", 8, &fetch(group, None))?;
     Ok(())
 }
 
@@ -102,17 +102,17 @@ fn one_silent_member(client: &mut Client) -> Result<()> {
     let (first, second) = &group_of_two(client, group, 2_000, 30_000)?;
     client.send("the leader assigns", 5, &synced(group, first, 2, &[first, second]))?;
     wait_for_rebalance(client, &heartbeat(group, first, 2))?;
-    client.send("one is silent", 4, &heartbeat(group, first, 2))?;
+    client.send("after the silent member has expired", 4, &heartbeat(group, first, 2))?;
     client.send("the silent member", 4, &heartbeat(group, second, 2))?;
     client.send("the silent member", 9, &commit(group, second, 2, &[(0, 4, "late")]))?;
-    client.send("the other", 9, &commit(group, first, 2, &[(0, 4, "in time")]))?;
-    client.send("the other", 9, &within(group, first, 30_000, 30_000))?;
-    describe(client, "without the silent one", group)?;
-    client.send("leaves", 5, &leave(group, &[(first, None)]))?;
+    client.send("the remaining member", 9, &commit(group, first, 2, &[(0, 4, "in time")]))?;
+    client.send("the remaining member", 9, &within(group, first, 30_000, 30_000))?;
+    describe(client, "without the silent member", group)?;
+    client.send("the last member leaves", 5, &leave(group, &[(first, None)]))?;
     Ok(())
 }
 
-/// A member sends heartbeats, but does not rejoin in a rebalance.
+/// A member's session is still valid, but the member does not rejoin within the rebalance timeout.
 fn missed_rebalance(client: &mut Client) -> Result<()> {
     // The requests below must finish before the rebalance timeout expires a second time. That would remove the second
     // member too, since it never sends SyncGroup.
@@ -120,11 +120,11 @@ fn missed_rebalance(client: &mut Client) -> Result<()> {
     let first = &stable_group_of_one(client, group, 30_000, 3_000)?;
     let second = client.call(9, &within(group, "", 30_000, 3_000))?.member_id;
     let waiting = client.begin(9, &within(group, &second, 30_000, 3_000))?;
-    client.finish::<JoinGroupRequest>("the rebalance completes without it", 9, waiting)?;
+    client.finish::<JoinGroupRequest>("the rebalance completes without the late member", 9, waiting)?;
     client.send("too late", 4, &heartbeat(group, first, 2))?;
     client.send("too late", 9, &within(group, first, 30_000, 3_000))?;
-    describe(client, "without the late one", group)?;
-    client.send("leaves", 5, &leave(group, &[(&second, None)]))?;
+    describe(client, "without the late member", group)?;
+    client.send("the last member leaves", 5, &leave(group, &[(&second, None)]))?;
     Ok(())
 }
 
@@ -133,12 +133,12 @@ fn leader_without_assignments(client: &mut Client) -> Result<()> {
     let group = "unsynced";
     let (first, second) = &group_of_two(client, group, 30_000, 2_000)?;
     let waiting = client.begin(5, &synced(group, second, 2, &[]))?;
-    client.finish::<SyncGroupRequest>("the follower waited", 5, waiting)?;
+    client.finish::<SyncGroupRequest>("the follower gets no assignment", 5, waiting)?;
     client.send("the leader", 4, &heartbeat(group, first, 2))?;
     client.send("the leader", 5, &synced(group, first, 2, &[first, second]))?;
     client.send("the follower", 9, &within(group, second, 30_000, 2_000))?;
     describe(client, "without the leader", group)?;
-    client.send("leaves", 5, &leave(group, &[(second, None)]))?;
+    client.send("the last member leaves", 5, &leave(group, &[(second, None)]))?;
     Ok(())
 }
 
@@ -154,7 +154,7 @@ fn unused_member_id(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// `group.max.size` is 2.
+/// A third member tries to join a full group (`group.max.size` is 2).
 fn max_size(client: &mut Client) -> Result<()> {
     let group = "sized";
     let (first, second) = &group_of_two(client, group, 30_000, 30_000)?;
@@ -167,8 +167,8 @@ fn max_size(client: &mut Client) -> Result<()> {
         }
     }
     client.send("a third member with an id", 9, &within(group, "third", 30_000, 30_000))?;
-    client.send("one leaves", 5, &leave(group, &[(second, None)]))?;
-    client.send("one leaves", 4, &heartbeat(group, first, 2))?;
+    client.send("the second member leaves", 5, &leave(group, &[(second, None)]))?;
+    client.send("after the second member has left", 4, &heartbeat(group, first, 2))?;
     let Some(third) = client.send("a third member after one has left", 9, &within(group, "", 30_000, 30_000))? else {
         return Ok(());
     };
@@ -180,10 +180,10 @@ fn max_size(client: &mut Client) -> Result<()> {
             .with_groups(vec![kafka_protocol::messages::GroupId(s(group))]);
         Ok(client.call(5, &request)?.groups.iter().all(|group| group.members.len() == 2))
     })?;
-    client.send_sorted("the first again", 9, &within(group, first, 30_000, 30_000), |response| {
+    client.send_sorted("the first member rejoins", 9, &within(group, first, 30_000, 30_000), |response| {
         response.members.clear()
     })?;
-    client.finish::<JoinGroupRequest>("the third", 9, waiting)?;
+    client.finish::<JoinGroupRequest>("the third member joins", 9, waiting)?;
     client.send("all leave", 5, &leave(group, &[(first, None), (&third, None)]))?;
     Ok(())
 }
@@ -195,7 +195,7 @@ fn retention_time(client: &mut Client) -> Result<()> {
         request
     };
     let is_gone = |client: &mut Client, group: &str, index: i32| {
-        wait(client, &format!("{group}-{index} is gone"), |client| {
+        wait(client, &format!("the offset of {group} for partition {index} to expire"), |client| {
             let response = client.call(8, &fetch(group, Some(&[index])))?;
             let mut parts = response.groups.iter().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
             Ok(parts.all(|part| part.committed_offset == -1))
@@ -222,12 +222,12 @@ fn retention_time(client: &mut Client) -> Result<()> {
         )?;
         is_gone(client, "lost", 0)?;
         is_gone(client, "lost", 1)?;
-        describe(client, "its offsets have expired", "lost")?;
+        describe(client, "the group's offsets have expired", "lost")?;
         all(client, "all offsets have expired", "lost")?;
     }
-    describe(client, "some of its offsets have expired", "kept")?;
+    describe(client, "some of the group's offsets have expired", "kept")?;
     all(client, "with a member", "watched")?;
-    client.send("leaves", 5, &leave("watched", &[(member, None)]))?;
+    client.send("the last member leaves", 5, &leave("watched", &[(member, None)]))?;
     is_gone(client, "watched", 0)?;
     wait_for(client, "watched", "Dead")?;
     describe(client, "the group is deleted", "watched")

@@ -22,7 +22,7 @@ pub const TOPIC: &str = "grouped";
 /// responds.
 pub const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x07grouped\xff\xff\xff\xff";
 
-/// Waits until `__consumer_offsets` exists and the partitions of these groups are loaded.
+/// Waits until `__consumer_offsets` exists and the coordinators of these groups have finished loading.
 pub fn wait_for_coordinators(client: &mut Client, groups: &[&str]) -> Result<()> {
     let since = Stopwatch::start();
     for group in groups {

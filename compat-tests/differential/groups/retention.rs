@@ -27,24 +27,24 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
     let working = &stable_group_of_one(client, "working")?;
     let left = &stable_group_of_one(client, "left")?;
     client.send("with a member", 9, &commit("working", working, 1, &[(0, 5, "its own"), (1, 6, "")]))?;
-    client.send("before it leaves", 9, &commit("left", left, 1, &[(0, 7, "")]))?;
+    client.send("before the member leaves", 9, &commit("left", left, 1, &[(0, 7, "")]))?;
     client.send("without a member", 9, &commit("simple", "", -1, &[(0, 1, ""), (1, 2, "")]))?;
     client.send("without a member", 9, &commit("again", "", -1, &[(0, 1, ""), (1, 2, "")]))?;
     // Each wait for expiration below takes about one retention period. The steps are in the order in which the offsets
     // expire.
     wait_until_expired(client, "simple", working)?;
-    describe(client, "its offsets have expired", "simple")?;
-    fetch_all(client, "its offsets have expired", "simple")?;
+    describe(client, "the group's offsets have expired", "simple")?;
+    fetch_all(client, "the group's offsets have expired", "simple")?;
     describe(client, "the member is subscribed", "working")?;
     fetch_all(client, "the member is subscribed", "working")?;
-    fetch_all(client, "it still has a member", "left")?;
-    client.send("leaves", 5, &leave("left", &[(left, None)]))?;
+    fetch_all(client, "the group still has a member", "left")?;
+    client.send("the last member leaves", 5, &leave("left", &[(left, None)]))?;
     wait_for(client, "left", "Empty")?;
-    fetch_all(client, "just empty", "left")?;
+    fetch_all(client, "the group has just become empty", "left")?;
     client.send("without a member, later", 9, &commit("again", "", -1, &[(1, 3, "")]))?;
     wait_until_expired(client, "left", working)?;
     wait_for(client, "left", "Dead")?;
-    describe(client, "after the retention", "left")?;
+    describe(client, "after the retention period", "left")?;
     fetch_all(client, "the member is still subscribed", "working")?;
     Ok(client.take_steps())
 }

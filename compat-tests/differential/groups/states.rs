@@ -49,23 +49,23 @@ pub fn run(client: &mut Client) -> Result<()> {
     }
     let all = DescribeGroupsRequest::default().with_groups(GROUPS.iter().map(|it| GroupId(s(it))).collect());
     for version in 0..=6 {
-        client.send_sorted("all of them", version, &all, |response| {
+        client.send_sorted("all groups", version, &all, |response| {
             response.groups.sort_by_key(|group| group.group_id.0.clone());
-            // The waiting member has no assignment yet.
+            // Member ids are random, so sort by assignment: the waiting member has none yet and comes first.
             response.groups.iter_mut().for_each(|group| group.members.sort_by_key(|it| it.member_assignment.clone()));
         })?;
     }
     lists(client)?;
     fetches(client)?;
     let all = DeleteGroupsRequest::default().with_groups_names(GROUPS.iter().map(|it| GroupId(s(it))).collect());
-    client.send_sorted("all of them", 2, &all, |response| response.results.sort_by_key(|it| it.group_id.0.clone()))?;
+    client.send_sorted("all groups", 2, &all, |response| response.results.sort_by_key(|it| it.group_id.0.clone()))?;
     lists(client)?;
     client.call(5, &leave("in-preparing", &[(&members[3], None)]))?;
     client.finish::<JoinGroupRequest>("the member that waited", 9, waiting)?;
-    client.send("leaves", 5, &leave("in-preparing", &[(&second, None)]))?;
-    client.send("leaves", 5, &leave("in-stable", &[(&members[1], None)]))?;
+    client.send("in-preparing, the last member leaves", 5, &leave("in-preparing", &[(&second, None)]))?;
+    client.send("in-stable, the last member leaves", 5, &leave("in-stable", &[(&members[1], None)]))?;
     client.send("leaves before it has an assignment", 5, &leave("in-completing", &[(&members[2], None)]))?;
-    client.send_sorted("all of them after the members have left", 2, &all, |response| {
+    client.send_sorted("all groups after the members have left", 2, &all, |response| {
         response.results.sort_by_key(|it| it.group_id.0.clone())
     })?;
     Ok(())
@@ -78,7 +78,7 @@ fn questions(client: &mut Client, group: &str, member: &str) -> Result<()> {
         client.send(&label, 4, &heartbeat(group, member, generation))?;
         client.send(&label, 9, &commit(group, member, generation, &[(2, 7, "of a member")]))?;
     }
-    client.send(&format!("{group}, from outside"), 9, &commit(group, "", -1, &[(2, 8, "from outside")]))?;
+    client.send(&format!("{group}, from a non-member"), 9, &commit(group, "", -1, &[(2, 8, "from outside")]))?;
     client.send(&format!("{group}, a member without a generation"), 9, &commit(group, member, -1, &[(2, 9, "")]))?;
     client.send(&format!("{group}, a generation without a member"), 9, &commit(group, "", 1, &[(2, 9, "")]))?;
     client.send(&format!("{group}, an unknown member"), 9, &join(group, "stranger", &["range"]))?;
@@ -90,7 +90,7 @@ fn questions(client: &mut Client, group: &str, member: &str) -> Result<()> {
     client.send(&format!("{group}, no common protocol"), 9, &join(group, "stranger", &["odd"]))?;
     client.send(&format!("{group}, an unknown member leaves"), 5, &leave(group, &[("stranger", None)]))?;
     for (label, topic, partitions) in
-        [("subscribed", TOPIC, &[2, 99][..]), ("not subscribed", OTHER, &[0]), ("not there", "absent", &[0])]
+        [("subscribed", TOPIC, &[2, 99][..]), ("not subscribed", OTHER, &[0]), ("unknown topic", "absent", &[0])]
     {
         client.send(&format!("{group}, {label}"), 0, &forget(group, topic, partitions))?;
     }
@@ -155,8 +155,8 @@ fn fetches(client: &mut Client) -> Result<()> {
     let several = GROUPS.iter().flat_map(|group| fetch(group, Some(&[0, 1])).groups).collect();
     let several = OffsetFetchRequest::default().with_groups(several);
     for version in [8, 9] {
-        sorted(client, "several", version, &several)?;
-        sorted(client, "several, stable", version, &several.clone().with_require_stable(true))?;
+        sorted(client, "several groups", version, &several)?;
+        sorted(client, "several groups, require stable", version, &several.clone().with_require_stable(true))?;
     }
     for (member, epoch) in [(None, -1), (Some(""), -1), (Some("stranger"), -1), (Some("stranger"), 1), (None, 1)] {
         let mut request = fetch("in-stable", Some(&[0]));
@@ -164,7 +164,7 @@ fn fetches(client: &mut Client) -> Result<()> {
             group.member_id = member.map(s);
             group.member_epoch = epoch;
         }
-        sorted(client, &format!("as {member:?} {epoch}"), 9, &request)?;
+        sorted(client, &format!("as member {member:?} with epoch {epoch}"), 9, &request)?;
     }
     Ok(())
 }

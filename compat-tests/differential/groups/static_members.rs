@@ -25,7 +25,7 @@ fn synced(group: &str, member: &str, generation: i32, assignments: &[&str]) -> S
     with_protocol(sync(group, member, generation, assignments), "consumer", "range")
 }
 
-/// The leader joins again with a new member id, in every version that has static members.
+/// The leader joins again with a new member id, in every JoinGroup version that supports static members.
 fn stable(client: &mut Client) -> Result<()> {
     let group = "s-stable";
     for version in 5..=9 {
@@ -35,7 +35,7 @@ fn stable(client: &mut Client) -> Result<()> {
         client.send("gets the assignment", 5, &synced(group, first, first_generation(version), &[first]))?;
         client.send("the leader is replaced", version, &of(group, "", &instance))?;
         client.send("the leader is replaced again", version, &of(group, "", &instance))?;
-        client.send("with an id and no name", version, &join(group, first, &["range"]))?;
+        client.send("with a member id and no instance id", version, &join(group, first, &["range"]))?;
         client.send("with an unknown id", version, &of(group, "stranger", &instance))?;
         client.send("with another instance id", version, &of(group, first, "other"))?;
         describe(client, "replaced", group)?;
@@ -44,13 +44,13 @@ fn stable(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Returns the generation in which this version's member joins. Each earlier member bumped the generation twice: by
-/// joining and by leaving.
+/// Returns the generation in which `stable` first joins with this JoinGroup version. The member for each earlier
+/// version bumped the generation twice: by joining and by leaving.
 fn first_generation(version: i16) -> i32 {
     2 * i32::from(version - 5) + 1
 }
 
-/// A static member returns with another protocol.
+/// A static member rejoins with another protocol.
 fn changed(client: &mut Client) -> Result<()> {
     let group = "s-changed";
     let Some(first) = client.send("joins", 9, &of(group, "", "one"))? else { return Ok(()) };
@@ -62,12 +62,12 @@ fn changed(client: &mut Client) -> Result<()> {
     describe(client, "has another protocol", group)?;
     client.send("the old one is fenced", 4, &heartbeat(group, first, 1).with_group_instance_id(Some(s("one"))))?;
     client.send("the old one is fenced", 4, &heartbeat(group, first, 2).with_group_instance_id(Some(s("one"))))?;
-    client.send("as another", 4, &heartbeat(group, first, 2).with_group_instance_id(Some(s("two"))))?;
+    client.send("another instance id", 4, &heartbeat(group, first, 2).with_group_instance_id(Some(s("two"))))?;
     client.send("leaves", 5, &leave(group, &[("", Some("one"))]))?;
     Ok(())
 }
 
-/// A static member returns before it got its assignment.
+/// A static member rejoins before it has received its assignment.
 fn completing(client: &mut Client) -> Result<()> {
     let group = "s-completing";
     let Some(first) = client.send("joins", 9, &of(group, "", "one"))? else { return Ok(()) };
@@ -90,14 +90,14 @@ fn completing(client: &mut Client) -> Result<()> {
     client.send_sorted("the first joins", 9, &of(group, second, "one"), |response| {
         response.members.sort_by_key(|member| member.group_instance_id.clone());
     })?;
-    client.finish::<JoinGroupRequest>("the second", 9, waiting)?;
-    // The first member is the leader. The LeaveGroup request deliberately lists the second member twice.
+    client.finish::<JoinGroupRequest>("the second member joins", 9, waiting)?;
+    // Remove both members, the leader first. The LeaveGroup request deliberately lists the second member twice.
     client.send("leaves", 5, &leave(group, &[("", Some("one")), ("", Some("two")), ("", Some("two"))]))?;
-    client.send("commits from outside", 9, &commit(group, "", -1, &[(0, 1, TOPIC)]))?;
+    client.send("commits without being a member", 9, &commit(group, "", -1, &[(0, 1, TOPIC)]))?;
     Ok(())
 }
 
-/// A static member returns while the group waits for others.
+/// A static member rejoins while the group is waiting for other members to join.
 fn preparing(client: &mut Client) -> Result<()> {
     let group = "s-preparing";
     let Some(first) = client.send("joins", 9, &of(group, "", "one"))? else { return Ok(()) };

@@ -50,20 +50,20 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
     client.send("a follower is paused, as a member", 8, &commit("stable", &member, 1, &[(0, 2, "late")]))?;
     send_reads(client, "two commits are late", &member)?;
     paused.resume();
-    wait_for_recovery(client, "it is resumed", &member)?;
+    wait_for_recovery(client, "the follower is resumed", &member)?;
 
-    // Fewer in-sync replicas than `min.insync.replicas`, which is checked before anything is written.
+    // Raise `min.insync.replicas` to 3 and kill a follower, so that commits are rejected before anything is written.
     let strict = set(2, "__consumer_offsets", &[("min.insync.replicas", 0, Some("3"))]);
     client.send("three must be in sync", 1, &strict)?;
     client.settle()?;
-    wait_for_recovery(client, "three are", &member)?;
+    wait_for_recovery(client, "three are in sync", &member)?;
     cluster.kill(c)?;
     cluster.wait_for_brokers()?;
     client.send("two are in sync", 8, &commit("simple", "", -1, &[(0, 4, "refused")]))?;
     client.send("two are in sync, as a member", 8, &commit("stable", &member, 1, &[(0, 4, "refused")]))?;
     send_reads(client, "two are in sync", &member)?;
     cluster.start_again(c)?;
-    wait_for_recovery(client, "the third is back", &member)?;
+    wait_for_recovery(client, "the third replica is back", &member)?;
 
     let steps = client.take_steps();
     if cluster.kind() == Kind::Ottla {
@@ -100,7 +100,7 @@ fn send_reads(client: &mut Client, when: &str, member: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all replicas are in sync, then checks that commits succeed and the member is still in the group.
+/// Waits until all replicas are in sync, then sends OffsetCommit, OffsetFetch and the member's Heartbeat.
 fn wait_for_recovery(client: &mut Client, when: &str, member: &str) -> Result<()> {
     wait(client, when, |client| {
         let in_sync = client.call(12, &MetadataRequest::default().with_topics(None))?;

@@ -1,4 +1,5 @@
-//! A client that sends expensive requests, and uses little processor time itself.
+//! A client that sends expensive requests, and uses little processor time itself. It sends them in bursts: several
+//! frames at once, before it reads any response.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
@@ -22,7 +23,7 @@ pub struct Responses {
 /// Sends bursts to their addresses one after the other and discards the responses, until all are complete or the time
 /// limit is reached.
 pub fn run<'a>(requests: impl Iterator<Item = (&'a str, &'a Burst)>, limit: Duration) -> Responses {
-    // Low priority, because the measured brokers and clients share the machine.
+    // Lower this thread's priority: it shares the machine with the brokers and clients being measured.
     let _ = rustix::process::nice(10);
     let (since, mut responses) = (Stopwatch::start(), Responses::default());
     let mut streams = BTreeMap::new();
@@ -33,7 +34,7 @@ pub fn run<'a>(requests: impl Iterator<Item = (&'a str, &'a Burst)>, limit: Dura
         match one(address, streams.entry(address).or_default(), burst, (since, limit), &mut responses.bytes) {
             Ok(true) => responses.bursts += 1,
             Ok(false) => break,
-            // A broker may close the connection on such a request.
+            // A broker may reject an expensive request by closing the connection. Reconnect for the next burst.
             Err(_) => {
                 responses.rejected += 1;
                 streams.remove(address);

@@ -5,7 +5,7 @@ use uuid::Uuid;
 use crate::raw::batch::batch;
 use crate::schema::{Field, FieldType, NUMBERED_INT, Schema, Value};
 
-/// The topic that the requests name. Honest clients use one of their own.
+/// The topic that the requests name. The test's well-behaved clients use a different topic.
 pub const TOPIC: &str = "costly";
 /// The group that the requests name. It has members and many committed offsets.
 pub const GROUP: &str = "costly";

@@ -56,7 +56,7 @@ pub fn prepare(nodes: &Nodes) -> Result<()> {
         .with_rebalance_timeout_ms(SESSION_MS)
         .with_protocol_type(StrBytes::from_static_str("consumer"))
         .with_protocols(vec![protocol]);
-    // JoinGroup v3 is the newest version in which a member joins with a single request (before KIP-394).
+    // Use JoinGroup v3, the newest version in which a member joins with a single request (before KIP-394).
     let joined = connection.call(3, &request)?;
     ensure!(joined.error_code == 0, "JoinGroup returned error {}", joined.error_code);
     let assignment = SyncGroupRequestAssignment::default().with_member_id(joined.member_id.clone());

@@ -6,7 +6,7 @@ use uuid::Uuid;
 use super::fill::{self, Fill, LongStrings};
 use crate::schema::{Copies, Schema, Schemas, Value};
 
-/// A consumer group (KIP-848) with one member.
+/// The id of a consumer group (KIP-848) with one member.
 pub const CONSUMERS: &str = "costly-consumers";
 /// Number of requests in a burst, for APIs whose requests have no array.
 const BURST: usize = 2000;
@@ -33,7 +33,7 @@ pub struct Kind {
     long_strings: Option<LongStrings>,
 }
 
-/// A way to fill in a request.
+/// A way to fill in a request. The array at `path` gets `length` elements, or the maximum number if `length` is 0.
 #[derive(Clone, Debug)]
 struct Form {
     path: String,
@@ -72,7 +72,7 @@ pub fn all(advertised: &[(i16, i16, i16)], node_id: i32) -> Result<Vec<Kind>> {
 }
 
 /// Returns kinds that combine the longest strings with the longest arrays, for each API whose requests have an array.
-/// A quick run has only the innermost arrays of [`QUICK_APIS`].
+/// A quick run covers only the innermost arrays of [`QUICK_APIS`].
 ///
 /// # Errors
 /// Kafka's schemas are missing.
@@ -81,7 +81,8 @@ pub fn with_long_strings(advertised: &[(i16, i16, i16)], is_quick: bool) -> Resu
     for &(key, oldest, newest) in advertised.iter().filter(|(key, ..)| !is_quick || QUICK_APIS.contains(key)) {
         let schema = Schemas::kafka()?.of(key, "request")?;
         for (what, strings) in [("ids", LongStrings::Ids), ("topic names", LongStrings::TopicNames)] {
-            // The newest versions of some APIs have topic ids instead of names.
+            // The newest versions of some APIs have topic ids instead of names, so use the newest version that has
+            // strings to pad.
             let mut versions = (oldest..=newest).rev().map(|it| (it, long_forms(schema, key, it, strings, is_quick)));
             let Some((version, forms)) = versions.find(|(_, forms)| !forms.is_empty()) else { continue };
             let name = format!("long {what} in {}", schema.name.trim_end_matches("Request"));
@@ -100,7 +101,7 @@ fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_
         let many = (path.as_str(), 1);
         let short = Fill { version, many, distinct: false, sets: &[], long_strings: None, topic_id: Uuid::nil() };
         let long = Fill { long_strings: Some(strings), ..short };
-        // Every request has at least a client id.
+        // Check whether there is a string to pad. With `Ids` there always is one: the client id.
         let has_strings = strings == LongStrings::Ids || long.request(schema) != short.request(schema);
         let is_innermost = !paths.iter().any(|other| fill::is_inside(other, path));
         if has_strings && (is_innermost || !is_quick) {
@@ -153,7 +154,7 @@ fn by_hand(node_id: i32) -> Vec<ByHand> {
     ]
 }
 
-/// Returns fixed fields for an API. With them its requests pass validation, and delete nothing that other kinds need.
+/// Returns the field values that make an API's requests valid, and keep them from deleting what other kinds need.
 fn usual(key: i16) -> Vec<(&'static str, Value)> {
     let text = |text: &str| Value::Text(text.to_owned());
     match key {
@@ -177,7 +178,7 @@ fn usual(key: i16) -> Vec<(&'static str, Value)> {
 }
 
 impl Kind {
-    /// Encodes the frames, before the measurement starts.
+    /// Encodes one burst for each form. Called before the measurement starts.
     ///
     /// # Errors
     /// The schema does not have the expected fields.

@@ -57,8 +57,8 @@ pub fn join(address: &str, group: &str, count: usize, subscriptions: Subscriptio
         let mut connection = coordinator(address, group)?;
         let members = || (from..count).step_by(CLIENTS);
         let epochs = members().map(|n| beat(&mut connection, n, 0)).collect::<Result<Vec<_>>>()?;
-        // A new topic makes the coordinator match all expressions again. The whole group gets a new assignment a second
-        // later.
+        // Create a topic, so that the coordinator matches all expressions again. Then wait for the group's new
+        // assignment, which is due a second later.
         admin::request_topic(&mut connection, &format!("{group}-{from}"), 1, &[])?;
         pause::until(Stopwatch::start(), Duration::from_millis(1200));
         members().zip(epochs).try_for_each(|(n, epoch)| beat(&mut connection, n, epoch).map(drop))

@@ -58,7 +58,7 @@ impl Nodes {
         nodes.restart_stopped()?;
         for (topic, partitions) in [(honest::TOPIC, i32::try_from(count)?), (TOPIC, WIDTH)] {
             let since = Stopwatch::start();
-            // A broker that has just started may not see the others yet.
+            // Retry the topic creation, because a broker that has just started may not see the others yet.
             while let Err(error) = nodes.any().and_then(|mut it| state::create(&mut it, topic, partitions)) {
                 ensure!(since.left_of(TIMEOUT).is_some(), "{error:#}");
                 pause::short();
@@ -141,9 +141,10 @@ impl Nodes {
                 }
             }
             if since.left_of(TIMEOUT).is_none() {
-                let (_, partitions) = found.with_context(|| format!("{topic} does not get all replicas in sync"))?;
+                let (_, partitions) =
+                    found.with_context(|| format!("timed out waiting for the metadata of {topic}"))?;
                 let odd = partitions.iter().find(|(_, it)| it.leader != it.preferred || it.in_sync != self.sites.len());
-                bail!("{topic} does not get all replicas in sync: {odd:?}");
+                bail!("timed out waiting for {topic} to be in sync and served by its preferred leaders: {odd:?}");
             }
             pause::short();
         }

@@ -15,11 +15,12 @@ use crate::raw::{Connection, frames};
 /// Number of fetches on one connection. A broker may stop reading until it has responded to some.
 const EACH: usize = 64;
 const CONNECTIONS: usize = 8;
-/// Maximum number of responses per second that an idle consumer may get. Each fetch waits for half a second.
+/// Maximum number of responses per second that an idle consumer may get. Each of its fetches should wait for half a
+/// second.
 const MOST_FETCHES: f64 = 20.0;
 
-/// Parks fetches at the brokers, beside consumers of idle partitions. Returns the responses per second of the busiest
-/// of these consumers.
+/// Parks fetches at the brokers, and meanwhile runs consumers of idle partitions. Returns the responses per second of
+/// the busiest of these consumers.
 ///
 /// # Errors
 /// A consumer got too many responses, or none.
@@ -49,7 +50,8 @@ fn wait(address: &str, frame: &[u8], stop: &AtomicBool) -> Result<()> {
     for _ in 0..CONNECTIONS {
         let mut stream = client::open(address)?;
         for _ in 0..EACH {
-            // A broker stops reading once too many fetches are pending.
+            // A broker stops reading once too many fetches are pending, so if a write fails, go on to the next
+            // connection.
             if stream.write_all(frame).is_err() {
                 break;
             }

@@ -28,7 +28,7 @@ impl RequestTimer {
         })
     }
 
-    /// Polls a future of the request, and measures the time if there is a timer.
+    /// Calls `poll`, and adds the time that it takes to the timer, if there is one.
     pub fn poll<T>(timer: &mut Option<Self>, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let Some(timer) = timer else { return poll() };
         let started = host::clock::monotonic();

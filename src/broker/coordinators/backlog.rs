@@ -1,4 +1,5 @@
-//! The queue of events that run on a blocking thread: expensive events, and all that arrive while the queue is busy.
+//! The queue of coordinator events that are processed on a blocking thread: expensive events, and any event that
+//! arrives while the queue is being drained.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +13,7 @@ use super::shard::CoordinatorShard;
 
 /// An entry of the queue.
 pub(super) enum Job<M: CoordinatorShard> {
-    /// An event. If it is a request, it comes with its token and reply channel.
+    /// An event. If it is a request, it comes with a token that identifies it and a channel for the reply.
     Event(M::Event, Option<(u64, oneshot::Sender<CoordinatorResult<M>>)>),
     /// Process the deadlines that are due by this time.
     Deadlines(Timestamp),

@@ -148,7 +148,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         let partition = &self.partition.id;
         match loaded {
             Err(error) => {
-                tracing::error!(%partition, %error, "the coordinator cannot be loaded; it is retried later");
+                tracing::error!(%partition, %error, "cannot load the coordinator; retrying later");
                 core.phase = Phase::Failed;
                 false
             }
@@ -297,7 +297,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// is unknown.
     fn reload(&self, core: &mut Core<M>, reason: &str) {
         let partition = &self.partition.id;
-        tracing::warn!(%partition, reason, "the coordinator loads its partition again");
+        tracing::warn!(%partition, reason, "reloading the coordinator's partition");
         core.phase = Phase::Loading;
         core.fail_waiting();
         self.wakeup.notify_one();
@@ -341,7 +341,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             (false, false) => {
                 self.partition.delayed_produces.park(&self.committed);
                 core.parked = true;
-                // Parked first and checked afterwards, so that no commit is missed.
+                // Check the high watermark after parking, so that no commit is missed.
                 self.on_committed(core);
             }
             _ => {}
@@ -505,7 +505,7 @@ impl<M: CoordinatorShard> Core<M> {
         match &mut self.current {
             Some((current, reply)) if *current == to => *reply = Some(result),
             _ => {
-                // The receiver is gone if its connection is closed.
+                // Ignore a failed send: the receiver is gone if the client's connection has closed.
                 let _ = self.waiting.remove(&to).map(|waiter| waiter.send(result));
             }
         }

@@ -18,7 +18,7 @@ pub struct EncodedRecord<'a> {
     pub batch: BatchSettings,
 }
 
-/// An effect of a decision, as the runtime sees it. It takes place when the records of the decision are committed.
+/// An effect of a state machine's decision. The runtime carries it out once the decision's records are committed.
 pub enum ShardEffect<M: CoordinatorShard> {
     /// A reply to the request with this token.
     Reply(u64, M::Reply),
@@ -39,10 +39,10 @@ pub trait CoordinatorShard:
     /// The services that commands use, shared by all coordinators of the topic.
     type Services: Send + Sync + 'static;
 
-    /// The internal topic with the records.
+    /// The internal topic that stores this coordinator's records.
     const TOPIC: &'static str;
 
-    /// Returns the event of a request; `to` is the token for its reply.
+    /// Wraps a request in an event; `to` is the token for its reply.
     fn request_event(to: u64, request: Self::Request) -> Self::Event;
 
     /// Returns the event to send once all records of the partition have been replayed, before any request.

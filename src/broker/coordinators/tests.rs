@@ -23,7 +23,7 @@ struct Sum {
     gate: Gate,
 }
 
-/// Locked by a test to block a decision.
+/// A lock that a test holds to block the processing of a `SLOW` request.
 type Gate = Arc<Mutex<()>>;
 
 /// A request that gets its reply at the next tick.
@@ -280,7 +280,8 @@ async fn a_long_decision_blocks_no_caller_and_replies_keep_their_order() {
     let coordinator = start(&partition(dir.path(), &[1]), runtime(&gate), false);
     assert_eq!(send_when_loaded(&coordinator, 1).await, Ok(1));
     let closed = gate.lock();
-    // If one of these were decided on this thread, it would wait for ever.
+    // Send while holding the gate: the test deadlocks if `send` processes the slow request on this thread or waits for
+    // it.
     let (slow, behind) = (coordinator.send(SLOW).unwrap(), coordinator.send(5).unwrap());
     drop(closed);
     assert_eq!((slow.result().await, behind.result().await), (Ok(1), Ok(6)));
@@ -292,7 +293,7 @@ async fn a_deadline_does_not_overtake_requests_that_arrived_before_it() {
     let coordinator = start(&partition(dir.path(), &[1]), runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&coordinator, 0).await, Ok(0));
     let until_tick = coordinator.send(REPLY_AT_TICK).unwrap();
-    // The tick is due after 20 ms, while these requests are still being processed.
+    // Queue 120 ms of work, so that the tick (due after 20 ms) falls due while requests are still waiting.
     let long: Vec<_> = (0..40).map(|_| coordinator.send(BUSY).unwrap()).collect();
     let heartbeat = coordinator.send(COUNT_WAITING).unwrap();
     assert_eq!(heartbeat.result().await, Ok(1), "a request that arrived before the tick should be processed first");
@@ -354,7 +355,7 @@ async fn a_coordinator_with_a_damaged_partition_does_not_serve() {
 
 #[test]
 fn partitions_are_chosen_by_javas_hash() {
-    // The values of Java's `String.hashCode`.
+    // The expected partitions are derived from Java's `String.hashCode`.
     assert_eq!(partition_of("", 50), PartitionIndex(0));
     assert_eq!(partition_of("a", 50), PartitionIndex(97 % 50));
     assert_eq!(partition_of("group", 50), PartitionIndex(98_629_247 % 50));

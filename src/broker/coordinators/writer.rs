@@ -33,15 +33,15 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Creates a writer for the leadership in `epoch`.
+    /// Creates a writer that appends in the leader epoch `epoch`.
     pub fn new(epoch: LeaderEpoch, compression: Compression) -> Self {
         Self { epoch, compression, encoded: BytesMut::new() }
     }
 
-    /// Appends the records of a decision: as one batch if the decision is atomic, else in as many batches as needed.
+    /// Appends a coordinator's records: as one batch if `append.atomic` is set, else in as many batches as needed.
     ///
     /// # Errors
-    /// The error includes the number of records appended before the failure.
+    /// A batch cannot be encoded or written. The error includes the number of records appended before the failure.
     pub fn append<M: CoordinatorShard>(
         &mut self,
         partition: &Partition,

@@ -1,4 +1,4 @@
-//! Limits the number of partitions in parked fetches, in total and for each connection.
+//! Limits the number of partitions in parked fetches (those waiting for data), in total and for each connection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,7 +11,7 @@ const PARTITIONS: usize = 500_000;
 /// A consumer's connection may use a quarter of the free capacity, so that a few greedy connections cannot exhaust it.
 const SHARE: usize = 4;
 
-/// The capacity for parked fetches. Followers have a separate budget, since acks=all waits for their fetches.
+/// The capacity for parked fetches. Followers have a separate budget, since acks=all producers depend on them.
 #[derive(Debug)]
 pub struct DelayedFetchLimit {
     consumers: Arc<Semaphore>,

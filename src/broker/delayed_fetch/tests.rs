@@ -53,7 +53,7 @@ fn a_fetch_is_woken_when_all_partitions_together_have_enough() {
     let fetch = DelayedFetch::new(FetchIsolation::HighWatermark, 2);
     cases.iter().enumerate().for_each(|(at, case)| case.fetches.park(&fetch, at));
     cases[0].append(100);
-    assert!(fetch.is_woken(), "any new records should wake a fetch before its first read");
+    assert!(fetch.is_woken(), "a fetch that has not read yet should be woken by any new record");
     cases.iter().enumerate().for_each(|(at, case)| case.plan(&fetch, at, 1000));
     fetch.set_missing(400);
     cases[0].append(200);

@@ -21,7 +21,7 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
     let mut connection = None;
     let (mut is_logged, mut errors) = (false, 0u32);
     let mut is_interrupted = false;
-    // An earlier run of this task may have panicked in the middle of a fetch session.
+    // Start a new fetch session: an earlier run of this task may have panicked in the middle of one.
     leader.fetcher.lock().restart_session();
     while let Some(node) = node.upgrade() {
         // Clear any pending notification: the next request includes all partitions added so far.
@@ -30,7 +30,7 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
         let (request, wake) = {
             let mut fetcher = leader.fetcher.lock();
             if let Some(free) = node.throttles.follower.free_at() {
-                // Recheck before the throttle time ends: the limit may be raised meanwhile.
+                // Delay throttled partitions by no more than the maximum backoff: the quota may be raised meanwhile.
                 let until = free.min(node.backoff().at_most());
                 let is_throttled = |(topic, index): TopicIdPartition| {
                     node.partitions.get(topic, index).is_some_and(|it| it.is_follower_throttled())
@@ -75,7 +75,7 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
             }
             Some(Err(error)) => {
                 if !is_logged {
-                    tracing::warn!(leader = %leader.node, %error, "the fetch from the leader failed; it is retried");
+                    tracing::warn!(leader = %leader.node, %error, "the fetch from the leader failed; retrying");
                 }
                 is_logged = true;
                 connection = None;
@@ -110,7 +110,7 @@ async fn idle(leader: &LeaderFetcher, wake: Option<Timestamp>) {
 async fn connect(node: &Node, leader: NodeId) -> io::Result<Connection> {
     let config = node.config();
     let address = node.address_of(leader, &config.listeners.inter_broker);
-    let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address of the leader"))?;
+    let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address for the leader"))?;
     let client_id = format!("broker-{}-fetcher-0", node.id());
     // A fixed receive buffer size turns off the kernel's autotuning, so Kafka's small default is not applied.
     let is_configured = config.settings().contains_key("replica.socket.receive.buffer.bytes");
@@ -219,7 +219,7 @@ impl LeaderFetcher {
         let leader_offsets = match self.leader_offsets(node, connection, &partition, epoch).await {
             Ok(leader_offsets) => leader_offsets,
             Err(error) => {
-                tracing::warn!(partition = %partition.id, leader = %self.node, %error, "the start and end offset of the leader cannot be fetched");
+                tracing::warn!(partition = %partition.id, leader = %self.node, %error, "cannot fetch the leader's log start and end offsets");
                 self.fetcher
                     .lock()
                     .update(key, epoch, partition.log().start_offset(), |follower| follower.failed(backoff));

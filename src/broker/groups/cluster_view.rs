@@ -15,11 +15,11 @@ pub fn update(
     offset: i64,
     delta: Option<&Delta>,
 ) -> Option<Arc<ClusterView>> {
-    // Start from a copy of the previous view to keep its change counters, which coordinators compare.
+    // Start from a copy of the previous view to keep its change counters, which coordinators use to detect changes.
     let mut now = before.clone();
     now.consumer_assignment_interval_ms = Some(node.groups.consumer_assignment_interval_ms);
     match delta {
-        // Racks are part of the brokers' registrations, so any broker change needs a full update.
+        // Update incrementally only if no broker has changed: a broker's new rack may affect any topic.
         Some(delta) if delta.brokers.is_empty() => {
             for id in delta.topics.keys() {
                 match (image.topic_by_id(*id), now.name(*id).cloned()) {

@@ -10,7 +10,8 @@ use tokio::sync::Semaphore;
 
 use crate::coordinators::{CoordinatorShard, EncodedRecord, ShardEffect};
 
-/// Allows one refresh of regular expressions at a time: refreshes are slow, and must not take all CPUs.
+/// Allows one regex refresh at a time. A refresh matches subscribed regular expressions against the topic names; it is
+/// slow, and concurrent refreshes could take all CPUs.
 pub struct RegexRefreshes(Semaphore);
 
 impl Default for RegexRefreshes {

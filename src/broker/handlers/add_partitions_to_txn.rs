@@ -42,7 +42,7 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
         request: AddPartitionsToTxnRequest,
     ) -> HandlerResponse<AddPartitionsToTxnResponse, FileSlice> {
         let (has_many, rights) = (context.has_many_transactions(), self.authorization(context));
-        // The batched versions of the request are for brokers only.
+        // The batched versions (v4 and later) are for brokers only, so they require ClusterAction.
         if has_many && !rights.cluster(AclOperation::ClusterAction) {
             let error = ErrorCode::ClusterAuthorizationFailed.code();
             return AddPartitionsToTxnResponse::default().with_error_code(error).into();

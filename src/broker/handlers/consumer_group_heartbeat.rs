@@ -34,7 +34,7 @@ impl Handle<ConsumerGroupHeartbeatRequest> for Node {
         }
         let may_describe = move |topic: &str| rights.lists(AclOperation::Describe, ResourceType::Topic, topic);
         let heartbeat = to_group_request(context, request, VisibleTopics::new(may_describe));
-        // Checked before the group's coordinator is looked up, as in Apache Kafka.
+        // Validate the request before looking up the group's coordinator, as Apache Kafka does.
         if let Err(error) = heartbeat.check(self.groups.assignors()) {
             return error_response(error).into();
         }

@@ -40,7 +40,7 @@ impl Handle<DescribeProducersRequest> for Node {
                 }
                 if let Err(error) = &name_check {
                     let code = ErrorCode::InvalidTopicException.code();
-                    // The message quotes the name, which may be too long to repeat for many partitions.
+                    // Omit the message in long requests: it would repeat a possibly huge topic name for each partition.
                     let message = is_short.then(|| text(error.to_string()));
                     return response.with_error_code(code).with_error_message(message);
                 }

@@ -41,7 +41,7 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
         names.retain(|name| {
             let is_authorized = rights.topic(AclOperation::Describe, name);
             if !is_authorized && !all_topics {
-                // The response does not disclose which topics exist.
+                // Return the same error whether or not the topic exists, so that its existence is not disclosed.
                 let error_entry = unknown_topic(name, ErrorCode::TopicAuthorizationFailed);
                 denied.push(error_entry.with_is_internal(false));
             }
@@ -93,7 +93,7 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
 fn describe(image: &Image, partition: &Partition, context: &Context) -> DescribeTopicPartitionsResponsePartition {
     let offline = partition.replicas.iter().filter(|replica| !is_online(image, partition, **replica, context));
     let is_reachable = is_reachable(image, partition.leader, context);
-    // A partition without a leader has no error, unlike in Metadata (`KRaftMetadataCache`).
+    // Unlike in Metadata, set no error code for a partition without a leader (`KRaftMetadataCache`).
     DescribeTopicPartitionsResponsePartition::default()
         .with_leader_id(BrokerId(if is_reachable { partition.leader.0 } else { -1 }))
         .with_leader_epoch(partition.leader_epoch.0)

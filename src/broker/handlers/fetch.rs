@@ -23,8 +23,8 @@ const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 impl Handle<FetchRequest> for Node {
     async fn handle(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
         // Move large fetches off the network thread. The size is taken from the fetch session, because an incremental
-        // request lists only some of the partitions. Follower fetches are never moved, because acks=all writes wait for
-        // them.
+        // request lists only some of the partitions. Follower fetches are never moved: that could delay acks=all
+        // writes.
         let is_long = replica_of(&request) < 0 && self.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
             return self.fetch(context, request);
@@ -85,6 +85,7 @@ impl Node {
         let follower = replica_of(&request);
         context.session().is_follower.store(follower >= 0, Relaxed);
         // A follower whose partitions have changed opens a new session, even if its previous fetch is still parked.
+        // Detect this case, so that the parked fetch can be woken below.
         let replaces_session = follower >= 0 && request.session_id != 0 && request.session_epoch == INITIAL_EPOCH;
         let session = match self.sessions.begin(session_request(context, request, follower), host::clock::now()) {
             Ok(session) => session,
@@ -123,7 +124,8 @@ impl Node {
             let is_replaced = || session_id != 0 && !node.sessions.has(session_id);
             let mut fetched = node.read_when_ready(&partitions, &params, is_replaced).await;
             drop(permit);
-            // If a topic id is unknown now, its topic was deleted while the fetch was parked.
+            // A topic whose id is unknown by now was deleted while the fetch was parked, so report it as a deleted
+            // topic, with UNKNOWN_TOPIC_OR_PARTITION.
             fetched.replace_unknown_topic_ids(|_| ErrorCode::UnknownTopicOrPartition);
             node.fetch_response(&context, &session, follower >= 0, fetched)
         }))
@@ -229,8 +231,8 @@ impl Node {
                 ErrorCode::KafkaStorageError if !context.knows_storage_error() => ErrorCode::NotLeaderOrFollower,
                 error => error,
             });
-            // Unknown and unauthorized topics have an empty list of aborted transactions; after other errors it is
-            // null.
+            // Send an empty list of aborted transactions for unknown and unauthorized topics. For other errors, the
+            // list stays null.
             let unknown =
                 [ErrorCode::UnknownTopicOrPartition, ErrorCode::UnknownTopicId, ErrorCode::TopicAuthorizationFailed];
             if partition.error.is_some_and(|error| unknown.contains(&error)) {
@@ -253,7 +255,7 @@ impl Node {
                 topic.partitions.push(partition);
             }
         }
-        // Followers find the leaders' endpoints in the metadata, so send them none.
+        // Send the leaders' endpoints only to consumers: followers find them in the metadata.
         let endpoints = if to_follower { Vec::new() } else { self.endpoints_of(&leaders, context) };
         let error = (response.error != ErrorCode::None).then_some(response.error);
         let response = fetch::Response { error, session_id: response.session_id, topics, endpoints };

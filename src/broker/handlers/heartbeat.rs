@@ -33,7 +33,7 @@ impl Handle<HeartbeatRequest> for Node {
             let error = match result {
                 Ok(Response::Heartbeat(error)) => error,
                 Ok(_) => ErrorCode::UnknownServerError,
-                // Heartbeats succeed while the coordinator loads.
+                // Report success while the coordinator is loading, as Apache Kafka does.
                 Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
                 Err(error) => error,
             };

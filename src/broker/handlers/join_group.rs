@@ -47,7 +47,7 @@ impl Handle<JoinGroupRequest> for Node {
 fn to_group_request(context: &Context, request: JoinGroupRequest, reason: Option<String>) -> groups::JoinGroup {
     let protocols = request.protocols.into_iter().map(|protocol| Protocol {
         name: protocol.name.to_string(),
-        // Copied: as a slice it would keep the whole request frame in memory for as long as the member exists.
+        // Copy the bytes: a slice would keep the whole request frame in memory for as long as the member exists.
         metadata: Bytes::copy_from_slice(&protocol.metadata),
     });
     groups::JoinGroup {

@@ -30,7 +30,7 @@ impl Handle<ListGroupsRequest> for Node {
                     Ok(Response::ListGroups(groups)) => {
                         response.groups.extend(groups.into_iter().filter(&is_visible).map(to_response));
                     }
-                    // Skip a partition that has moved: its new coordinator lists its groups.
+                    // Skip a `__consumer_offsets` partition that has moved: the new coordinator lists those groups.
                     Err(ErrorCode::NotCoordinator) => {}
                     Ok(_) => {
                         return ListGroupsResponse::default()

@@ -113,8 +113,8 @@ impl Node {
             VisibleEnd::LogEnd => log.end_offset(),
         };
         let storage = |error| self.read_failed(&partition.id, &error);
-        // A new leader's high watermark may lag behind the previous leader's, so the response must not imply that no
-        // committed records lie above it (KIP-207).
+        // A new leader's high watermark may lag behind the previous leader's. Until it catches up, return
+        // OFFSET_NOT_AVAILABLE instead of an answer that might miss committed records (KIP-207).
         let may_lag = !matches!(visible_end, VisibleEnd::LogEnd) && partition.is_high_watermark_behind();
         let unknown = || if may_lag { Err(ErrorCode::OffsetNotAvailable) } else { Ok(None) };
         let within = |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {
@@ -129,7 +129,7 @@ impl Node {
                 let start = log.start_offset();
                 Some((Timestamp::NONE, start, epoch_of(start)))
             }
-            // There is no tiered storage.
+            // There is no tiered storage, so report these offsets as unknown (-1).
             LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Some((Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE)),
             MAX_TIMESTAMP => within(log.max_timestamp_offset().map_err(storage)?)?,
             time if time >= 0 => within(log.offset_for_timestamp(Timestamp(time)).map_err(storage)?)?,

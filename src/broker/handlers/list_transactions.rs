@@ -59,7 +59,7 @@ impl Handle<ListTransactionsRequest> for Node {
             for pending in pending {
                 match coordinator_result(pending).await {
                     Ok(Response::List(state)) => states.push(state),
-                    // Skip a partition that has moved: its new coordinator lists its transactions.
+                    // Skip a `__transaction_state` partition that has moved: the new leader lists those transactions.
                     Err(ErrorCode::NotCoordinator) => {}
                     Ok(_) => return error(ErrorCode::UnknownServerError),
                     Err(other) => return error(other),

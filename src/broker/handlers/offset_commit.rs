@@ -146,7 +146,7 @@ pub(super) fn to_response(
     topics
 }
 
-/// Merges the entries of each topic (`OffsetCommitResponse.Builder.merge`).
+/// Merges entries for the same topic into one (`OffsetCommitResponse.Builder.merge`).
 pub(super) fn merge_topics(topics: Vec<OffsetCommitResponseTopic>) -> OffsetCommitResponse {
     let mut merged: IndexMap<(TopicName, uuid::Uuid), OffsetCommitResponseTopic> = IndexMap::new();
     for mut topic in topics {

@@ -22,7 +22,8 @@ impl Handle<OffsetDeleteRequest> for Node {
             let error = ErrorCode::GroupAuthorizationFailed.code();
             return OffsetDeleteResponse::default().with_error_code(error).into();
         }
-        // Unknown and unauthorized partitions come first in the response, and each topic occurs once.
+        // Group the results by topic, so that the response lists each topic once. The map keeps insertion order, so
+        // unknown and unauthorized partitions come first.
         let mut results: indexmap::IndexMap<TopicName, Vec<(PartitionIndex, ErrorCode)>> = indexmap::IndexMap::new();
         let mut topics = Vec::with_capacity(request.topics.len());
         {

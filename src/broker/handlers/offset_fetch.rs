@@ -56,7 +56,7 @@ impl Handle<OffsetFetch> for Node {
     }
 }
 
-/// Converts a single-group request of the older versions into an entry of the batched format.
+/// Converts a single-group request (v1 to v7) into an entry of the batched format.
 fn single_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     let topics = request.topics.map(|topics| {
         let topics = topics.into_iter().map(|topic| {
@@ -146,8 +146,8 @@ impl GroupFetch {
         let fetched = match group_result(pending).await {
             Ok(Response::OffsetFetch(fetched)) => fetched,
             Ok(_) => Err(ErrorCode::UnknownServerError),
-            // A commit that the fetch depends on was not replicated in time. Java consumers before 3.9 fail on
-            // COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator and retry on NOT_COORDINATOR
+            // A commit that the fetch depends on was not replicated in time. Translate the error: Java consumers before
+            // 3.9 fail on COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator and retry on NOT_COORDINATOR
             // (`handleOffsetFetchException`).
             Err(ErrorCode::CoordinatorNotAvailable) => Err(ErrorCode::NotCoordinator),
             Err(error) => Err(error),
@@ -158,7 +158,7 @@ impl GroupFetch {
             Ok(topics) => {
                 let image = node.published();
                 let topics = topics.into_iter().filter_map(|mut topic| {
-                    // A request for all topics returns those that the client may describe.
+                    // If all topics were requested, leave out those that the client may not describe.
                     if requested.is_none() && !rights.topic(AclOperation::Describe, &topic.name) {
                         return None;
                     }
@@ -191,7 +191,8 @@ fn to_topic_response(topic: FetchedTopic, by_id: bool) -> OffsetFetchResponseTop
     }
 }
 
-/// Builds the response for a single group. The oldest versions have only per-partition errors.
+/// Builds the response for a single group. OffsetFetch v1 has no group-level error, so there the error is set on each
+/// partition.
 fn to_single_group_response(group: GroupOffsets, has_group_error: bool) -> OffsetFetchResponse {
     let GroupOffsets { response, requested } = group;
     let error = response.error_code;

@@ -121,7 +121,8 @@ impl Handle<ProduceRequest> for Node {
             responses.push(topic_response);
         }
         match acks {
-            // acks=0 has no response. Closing the connection makes the client refresh its metadata.
+            // acks=0 has no response to carry an error, so close the connection: the client then refreshes its
+            // metadata.
             0 if failed => HandlerResponse::Close,
             0 => HandlerResponse::Nothing,
             _ if delayed.is_empty() => self.produce_response(context, responses).into(),

@@ -1,5 +1,5 @@
-//! SaslHandshake v0 to v1 and SaslAuthenticate v0 to v2 are rejected here: the client needs no authentication or is
-//! already authenticated. [`requests::authentication`] handles these requests during authentication.
+//! Rejects SaslHandshake v0 to v1 and SaslAuthenticate v0 to v2 from clients that need no authentication or are already
+//! authenticated. During authentication, [`requests::authentication`] handles these requests instead.
 
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

@@ -85,8 +85,8 @@ impl Node {
         let append = TransactionalAppend { transactional_id: transactional_id.to_owned(), producer, partitions };
         let result = self.verify_transaction(context, &append).await.pop();
         result.unwrap_or(Err(ErrorCode::UnknownServerError)).map_err(|error| match error {
-            // Older clients do not retry NETWORK_EXCEPTION. They retry COORDINATOR_LOAD_IN_PROGRESS, without a needless
-            // coordinator lookup.
+            // Older clients do not retry NETWORK_EXCEPTION. Return COORDINATOR_LOAD_IN_PROGRESS instead, which they
+            // retry without looking up the coordinator again.
             ErrorCode::NetworkException => ErrorCode::CoordinatorLoadInProgress,
             error => error,
         })

@@ -88,7 +88,8 @@ impl Case {
         })
     }
 
-    /// Sends the unsent changes. Returns the partition epoch and the ISR in the request, and the number of pauses.
+    /// Sends the unsent changes. Returns the partition epoch and the ISR in the request, and how often the sender
+    /// paused before a retry.
     async fn send(&self, respond: impl Fn() -> Response + Send + Sync) -> (i32, Vec<i32>, usize) {
         let sent = Mutex::new(None);
         let respond = |request: AlterPartitionRequest| {

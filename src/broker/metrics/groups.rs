@@ -112,7 +112,7 @@ impl Group {
     /// Returns an upper bound for the size of the group's metrics: one line for the member count, two per partition,
     /// and two per topic.
     fn max_bytes(&self) -> usize {
-        // Escaping may double the length of the name.
+        // Count the group name twice: escaping may double its length.
         let line = LINE_BYTES + 2 * self.name.len();
         line + self.topics.iter().map(|topic| 2 * (topic.partitions + 1) * (line + topic.name.len())).sum::<usize>()
     }
@@ -122,7 +122,7 @@ impl Group {
 async fn groups(node: &Node) -> Vec<Group> {
     let mut found = Vec::new();
     for pending in node.send_to_all_groups(&Request::ListGroups(ListGroups::default())) {
-        // A coordinator that is loading or has moved has no groups to report.
+        // Skip coordinators that are still loading or have moved to another broker.
         let Ok(Response::ListGroups(groups)) = group_result(pending).await else { continue };
         found.extend(groups);
     }

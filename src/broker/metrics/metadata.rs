@@ -77,7 +77,7 @@ pub fn write_quorum(
     page.value(&metrics::RAFT_CURRENT_VOTE, f64::from(vote.0));
     page.value(&metrics::RAFT_CURRENT_EPOCH, f64::from(status.epoch.0));
     page.value(&metrics::RAFT_HIGH_WATERMARK, status.end.0 as f64);
-    // The log end offset equals the high watermark: the metadata log holds only committed records.
+    // The metadata log holds only committed records, so report the high watermark as the log end offset.
     page.value(&metrics::RAFT_LOG_END_OFFSET, status.end.0 as f64);
     page.value(&metrics::METADATA_APPLIED_OFFSET, (applied.end.0 - 1) as f64);
     let records = rates.metadata_records.update(status.end.0 as f64);
@@ -99,7 +99,7 @@ pub fn write_raft_channel(page: &mut Page, channel: &ChannelMetrics) {
     page.value(&metrics::RAFT_INCOMING_BYTES, channel.incoming_bytes.get() as f64);
 }
 
-/// Writes the controller's cluster-wide metrics. Standby controllers report 0 for those that dashboards sum over all
+/// Writes the controller's cluster-wide metrics. Standby controllers report 0 for gauges that dashboards sum over all
 /// nodes.
 pub fn write_cluster(page: &mut Page, image: &Image, is_active: bool, unclean_elections: &UncleanElections) {
     let if_active = |count: usize| if is_active { count as f64 } else { 0.0 };

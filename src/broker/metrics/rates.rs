@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_that_of_the_last_complete_interval() {
+    fn a_rate_covers_the_last_complete_interval() {
         let (rate, start) = (Rate::default(), monotonic());
         assert_eq!(rate.update_at(start, 100.0), 0.0);
         assert_eq!(rate.update_at(start.plus_ms(5_000), 200.0), 0.0);

@@ -72,7 +72,7 @@ pub fn write(page: &mut Page, node: &Node) {
     write_logs(page, &hosted);
 }
 
-/// Writes the metrics of each led partition, under the names of Apache Kafka and of `kafka_exporter`.
+/// Writes the metrics of each partition that this broker leads, under both Kafka's and `kafka_exporter`'s names.
 fn write_led(page: &mut Page, node: &Node, led: &[LedPartition]) {
     type Value = fn(&LedPartition) -> i64;
     let values: [(&Metric, Value); 13] = [
@@ -131,7 +131,8 @@ fn labels<'a>(partition: &'a Partition, index: &'a str) -> [(&'static str, &'a s
 fn led(image: &Image, node: NodeId, partition: &Arc<Partition>) -> Option<LedPartition> {
     let registered = image.topic_by_id(partition.topic_id)?.partitions.get(&partition.id.partition)?;
     let replicas = registered.replicas.len();
-    // A reassignment does not make a partition under-replicated (`OngoingReassignmentState.replicationFactor`).
+    // Do not count replicas that are being added, so that a reassignment does not make a partition under-replicated
+    // (`OngoingReassignmentState.replicationFactor`).
     let adding = registered.adding_replicas.len();
     (registered.leader == node).then(|| LedPartition {
         index: partition.id.partition.to_string(),

@@ -32,7 +32,7 @@ async fn create_orders(client: &mut TestClient, partitions: i32) {
 /// Commits an offset of the topic `orders`.
 async fn commit(client: &mut TestClient, group: &str, index: i32, offset: i64) {
     let group = StrBytes::from_string(group.to_owned());
-    // FindCoordinator creates the offsets topic.
+    // Send FindCoordinator first, which creates the offsets topic, and retry until there is a coordinator.
     let find = FindCoordinatorRequest::default().with_coordinator_keys(vec![group.clone()]);
     while client.send(4, 4, &find).await.coordinators[0].error_code != 0 {}
     let partition = OffsetCommitRequestPartition::default().with_partition_index(index).with_committed_offset(offset);
@@ -78,7 +78,7 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
     assert_eq!(value(&page, "kafka_log_log_logendoffset{topic=\"orders\",partition=\"0\"}"), 5.0);
     let billing = |partition| format!("{{consumergroup=\"billing\",topic=\"orders\",partition=\"{partition}\"}}");
     assert_eq!(value(&page, &format!("kafka_consumergroup_lag{}", billing(0))), 3.0);
-    assert_eq!(value(&page, &format!("kafka_consumergroup_lag{}", billing(1))), -1.0, "no offset is committed");
+    assert_eq!(value(&page, &format!("kafka_consumergroup_lag{}", billing(1))), -1.0, "lag should be unknown");
     assert_eq!(pages.sources.missing(), None);
     running.stop().await.unwrap();
     assert_eq!(pages.sources.missing(), Some("the broker is fenced"));

@@ -44,7 +44,7 @@ impl Partition {
             let log = self.log();
             if !fetched.bytes.is_empty() {
                 match log.append_as_follower(fetched.bytes, epoch, now) {
-                    // An empty follower log starts at the first batch's base offset, which may be below the leader's
+                    // The log is empty, so restart it at the first batch's base offset, which may be below the leader's
                     // log start offset.
                     Err(AppendError::OutOfOrder { offset, end }) if log.start_offset() == end => {
                         log.truncate_fully_and_start_at(offset, now)?;

@@ -15,7 +15,7 @@ use super::Partition;
 
 /// Maximum number of copy steps while appends are blocked. If more are needed, the replacement is retried later.
 const LAST_STEPS: usize = 4;
-/// Bytes copied in each of these steps, at most.
+/// Maximum number of bytes copied per step while appends are blocked.
 const LAST_BYTES: usize = 256 << 10;
 
 /// A future log, and the progress of its promotion.
@@ -67,7 +67,7 @@ impl Partition {
         self.future.load_full()
     }
 
-    /// Returns true if `future` is the current future replica.
+    /// Returns true if `future` is still this partition's future replica.
     pub fn is_moving_to(&self, future: &Arc<FutureReplica>) -> bool {
         self.future.load().as_ref().is_some_and(|it| Arc::ptr_eq(it, future))
     }

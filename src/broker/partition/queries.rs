@@ -26,7 +26,7 @@ impl Partition {
         }
     }
 
-    /// Advances the log start offset to `before`. Fails if that is above the high watermark.
+    /// Advances the log start offset to `before`. Fails if `before` is above the high watermark.
     ///
     /// # Errors
     /// Outer: NOT_LEADER_OR_FOLLOWER. Inner: the offset is out of range, or a storage error.

@@ -15,7 +15,7 @@ use crate::delayed_fetch::{DelayedFetch, FetchIsolation};
 const EPOCH: LeaderEpoch = LeaderEpoch(3);
 
 /// Broker 1 leads and is alone in the ISR. Broker 2 has caught up and may join the ISR, so the high watermark waits for
-/// it too.
+/// broker 2 as well.
 struct Case {
     partition: Partition,
     brokers: Arc<Brokers>,

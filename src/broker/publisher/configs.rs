@@ -73,10 +73,11 @@ impl Node {
         true
     }
 
-    /// Applies the image's dynamic configurations of this broker and the cluster-wide defaults.
+    /// Applies the dynamic broker configurations in `image`: both this broker's own and the cluster-wide defaults.
     pub fn apply_dynamic(&self, image: &Image) {
         let (cluster, mut own) = dynamic_configs(image, self.id());
-        // Only sensitive configurations may contain config provider variables, and they cannot be set cluster-wide.
+        // Resolve config provider variables in the per-broker configurations only. Variables are allowed only in
+        // sensitive configurations, which cannot be set cluster-wide.
         for error in config::resolve_dynamic(&self.config(), &mut own, &ProcessEnvironment) {
             warn!(%error, "a dynamic configuration cannot be resolved and is ignored");
         }

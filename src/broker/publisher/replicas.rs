@@ -62,7 +62,8 @@ impl Node {
                 let hosted = self.partitions.get(id, index);
                 if !registered.replicas.contains(&self.id()) {
                     if let Some(partition) = hosted {
-                        // No longer a replica: nothing may be acknowledged or fetched from now on.
+                        // This broker is no longer a replica: stop fetching, and step down so that no more writes are
+                        // acknowledged.
                         self.fetchers.remove_partition(id, index);
                         partition.become_follower(registered.leader_epoch);
                     }
@@ -129,7 +130,8 @@ impl Node {
         }
         let is_damaged = matches!(error, CreateError::Corrupt(_)) && it.registered.replicas.len() > 1;
         if is_damaged || self.logs.get(at).is_none() && self.logs.future_log(at).is_some() {
-            // The log is damaged, or the assigned directory has only a future replica: another broker has to lead.
+            // The log is damaged, or the assigned directory has only a future replica. Report the replica's directory
+            // as lost, so that the controller lets another broker lead.
             self.pending_assignments.lock().insert((id, at.partition), DirectoryId::LOST_DIR);
         }
     }
@@ -196,7 +198,8 @@ impl Node {
             for index in partitions {
                 let is_replica = |registered: &PartitionRegistration| registered.replicas.contains(&self.id());
                 let stays = topic.partitions.get(index).is_none_or(is_replica);
-                // A replica whose log could not be opened has no partition, but its files must be deleted too.
+                // A replica whose log could not be opened is not in `self.partitions`, so check the old image as well:
+                // its files must be deleted too.
                 let was_replica =
                     before.topic_by_id(*id).and_then(|it| it.partitions.get(index)).is_some_and(is_replica);
                 if !stays && (was_replica || self.partitions.get(*id, *index).is_some()) {

@@ -1,4 +1,5 @@
-//! The publisher retries after failures, and a slow publisher does not delay the controller on the same node.
+//! Tests of the publisher, which applies metadata changes to the broker. It retries after failures, and does not delay
+//! the controller on the same node even when it is slow.
 
 mod histories;
 
@@ -40,7 +41,7 @@ async fn a_log_that_cannot_be_opened_is_opened_later() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[]).await;
     let (node, at) = (node(&running), TopicPartition::new(TOPIC, 0));
-    // A log of another topic occupies the name.
+    // Create a log with the same name but another topic id, so that the new topic's log cannot be opened.
     node.logs.get_or_create(&at, host::random::uuid(), None, &LogConfig::default()).unwrap();
     let id = host::random::uuid();
     create(&running, id).await;
@@ -57,7 +58,7 @@ async fn a_busy_broker_delays_responses_but_not_the_controllers_decisions() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let dirs = format!("{},{}", first.path().display(), second.path().display());
     let running = start(1, &first, &[("log.dirs", &dirs)]).await;
-    // The publisher blocks on this lock when it assigns a log directory, so the broker applies no new partitions.
+    // Stall the publisher by holding the lock that it needs to assign a log directory to a new partition.
     let (release, released) = mpsc::channel::<()>();
     let (holds, held) = tokio::sync::oneshot::channel();
     let busy = node(&running).clone();

@@ -106,7 +106,7 @@ async fn a_leader_moves_back_and_forth_under_load_without_losing_records() {
     assert_eq!(
         alter(&pair.leader, TOPIC, 0, &log_dir_of(&pair.leader, 0)).await,
         ErrorCode::None,
-        "the replica is in this directory already"
+        "a move to the current directory should succeed"
     );
     pair.stop().await;
 }
@@ -147,7 +147,8 @@ async fn a_lost_assignment_is_sent_again_even_while_records_are_appended() {
     assert_eq!(alter(&pair.follower, TOPIC, 0, &other_log_dir(&pair.follower, 0)).await, ErrorCode::None);
     let future = copy.future().unwrap();
     until("the assignment is sent to the controller", || future.directory().is_some()).await;
-    // Simulate a lost assignment by removing it from the queue: a rejected one would be retried anyway.
+    // Simulate a lost directory assignment by removing it from `pending_assignments`. Meanwhile, keep waking the move,
+    // as appends do.
     let has_retried = AtomicBool::new(false);
     let appends = async {
         while !has_retried.load(Ordering::Relaxed) {
@@ -179,19 +180,19 @@ async fn a_throttled_move_is_slow_and_can_be_cancelled() {
     let (here, there) = (log_dir_of(&pair.leader, 0), other_log_dir(&pair.leader, 0));
     let partition = pair.replica(&pair.leader);
     assert_eq!(alter(&pair.leader, TOPIC, 0, &there).await, ErrorCode::None);
-    assert_eq!(alter(&pair.leader, TOPIC, 0, &there).await, ErrorCode::None, "the replica is moving there already");
+    assert_eq!(alter(&pair.leader, TOPIC, 0, &there).await, ErrorCode::None, "repeating the request should succeed");
     until("some records are copied", || partition.future().is_some_and(|it| it.log.end_offset() > Offset(0))).await;
     let [(false, 0), (true, lag)] = describe_log_dirs(&pair.leader).await[..] else {
-        panic!("there is no future replica")
+        panic!("DescribeLogDirs did not list one current log without lag and one future log")
     };
     assert!(lag > 0, "the future replica should lag: it copies 300,000 bytes at 1,000 bytes per second");
-    // DeleteRecords waits for the future replica too.
+    // Delete records during the move: the throttled future replica should hold back the low watermark.
     until("all records are committed", || partition.log().high_watermark() == Offset(15)).await;
     partition.delete_records(Offset(2)).unwrap().unwrap();
     until("the follower has deleted the records", || pair.replica(&pair.follower).log().start_offset() == Offset(2))
         .await;
     assert_eq!(partition.low_watermark(), Ok(Offset(0)));
-    assert_eq!(alter(&pair.leader, TOPIC, 0, &here).await, ErrorCode::None, "the move is cancelled");
+    assert_eq!(alter(&pair.leader, TOPIC, 0, &here).await, ErrorCode::None, "cancelling the move should succeed");
     assert!(partition.future().is_none());
     until("all replicas have deleted the records", || partition.low_watermark() == Ok(Offset(2))).await;
     assert_eq!(describe_log_dirs(&pair.leader).await, [(false, 0)]);
@@ -215,7 +216,7 @@ async fn moves_that_are_impossible_fail_with_kafkas_errors() {
     assert_eq!(alter(leader, "absent", 0, &there).await, ErrorCode::UnknownTopicOrPartition);
     assert_eq!(alter(leader, TOPIC, 7, &there).await, ErrorCode::UnknownTopicOrPartition);
     assert_eq!(alter(leader, "", -1, &there).await, ErrorCode::UnknownTopicOrPartition);
-    // The disk of the future replica fails: the replica stays, and moves to the offline directory are rejected.
+    // Fail the future replica's disk. The move should be cancelled, and a new move to that directory rejected.
     pair.set("replica.alter.log.dirs.io.max.bytes.per.second", "0").await;
     assert_eq!(pair.produce(1, 10_000).await, (ErrorCode::None, 0));
     assert_eq!(alter(leader, TOPIC, 0, &there).await, ErrorCode::None);

@@ -117,7 +117,7 @@ async fn a_node_stops_when_all_log_directories_or_the_metadata_log_have_failed()
     let (running, _dirs) = with_two_directories().await;
     let dirs: Vec<_> = node(&running).logs.dirs().cloned().collect();
     dirs[1].fail("no space left");
-    assert_eq!(failure(&running).await, None, "one directory still works");
+    assert_eq!(failure(&running).await, None, "the node should keep running with one directory");
     dirs[0].fail("no such device");
     let reason = failure(&running).await.expect("the node should stop");
     assert!(reason.contains("log directories have failed"), "{reason}");
@@ -165,7 +165,7 @@ async fn a_node_stops_if_it_cannot_report_a_failed_directory() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let dirs = format!("{},{}", first.path().display(), second.path().display());
     let running = start(1, &first, &[("log.dirs", &dirs), ("log.dir.failure.timeout.ms", "1")]).await;
-    // The controller rejects heartbeats with a wrong epoch.
+    // Set a wrong broker epoch, so that the controller rejects the heartbeats that report the failure.
     node(&running).set_epoch(BrokerEpoch(1 << 40));
     node(&running).logs.dirs().nth(1).unwrap().fail("no such device");
     node(&running).lifecycle.wake();

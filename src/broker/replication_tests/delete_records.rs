@@ -38,7 +38,7 @@ async fn the_response_waits_until_the_follower_has_deleted_the_records() {
     assert_eq!(pair.delete(-1, 60_000).await, (ErrorCode::None, 3));
     assert!(begun.elapsed_ms() < 20_000, "the request should be woken before its timeout");
     assert_eq!(follower.log().start_offset(), Offset(3));
-    assert_eq!(pair.delete(1, 20_000).await, (ErrorCode::None, 3), "the records were already deleted");
+    assert_eq!(pair.delete(1, 20_000).await, (ErrorCode::None, 3), "deleting again should succeed");
     assert_eq!(pair.delete(4, 20_000).await, (ErrorCode::OffsetOutOfRange, -1));
     pair.stop().await;
 }
@@ -48,7 +48,7 @@ async fn a_follower_that_does_not_delete_in_time_causes_a_timeout() {
     let pair = Pair::with_records(3).await;
     node(&pair.follower).fetchers.stop().await;
     assert_eq!(pair.delete(2, 50).await, (ErrorCode::RequestTimedOut, 0), "the low watermark should stay at 0");
-    assert_eq!(pair.replica(&pair.leader).log().start_offset(), Offset(2), "the leader has deleted the records");
+    assert_eq!(pair.replica(&pair.leader).log().start_offset(), Offset(2), "the leader should delete anyway");
     assert_eq!(pair.delete(2, -1).await, (ErrorCode::RequestTimedOut, 0));
     pair.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Descriptions of partitions and of their producers.
+//! DescribeTopicPartitions and DescribeProducers.
 
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::{DescribeProducersRequest, DescribeTopicPartitionsRequest, describe_producers_request};
@@ -22,7 +22,7 @@ async fn a_follower_describes_its_producers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_invalid_topic_name_is_not_repeated_for_many_partitions() {
+async fn an_invalid_topic_name_is_not_echoed_in_every_partitions_error_message() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[]).await;
     let response = send(running.addresses()[0], 0, describe_producers(&"x".repeat(1_000), 1_000)).await;

@@ -72,7 +72,7 @@ async fn a_consumer_is_sent_to_the_follower_in_its_rack() {
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
     let redirected = pair.fetch(&pair.leader, Fetch { wait_ms: 20_000, from: 0, ..FETCH }).await;
     assert_eq!((error(&redirected), redirected.preferred_read_replica.0), (ErrorCode::None, 2));
-    assert!(!has_records(&redirected), "a consumer that is sent to another replica gets no records");
+    assert!(!has_records(&redirected), "a redirected consumer should get no records");
     assert_eq!((redirected.high_watermark, redirected.log_start_offset), (1, 0));
     for rack in ["a", "nowhere", ""] {
         let data = pair.fetch(&pair.leader, Fetch { rack, ..FETCH }).await;
@@ -82,7 +82,7 @@ async fn a_consumer_is_sent_to_the_follower_in_its_rack() {
     assert_eq!(
         pair.fetch(&pair.leader, Fetch { from: 2, ..FETCH }).await.preferred_read_replica.0,
         -1,
-        "the follower does not have this offset"
+        "a consumer should not be redirected to a follower that lacks the offset"
     );
     for (leader_epoch, wanted) in [(-1, ErrorCode::FencedLeaderEpoch), (1, ErrorCode::UnknownLeaderEpoch)] {
         let leader_epoch = pair.epoch() + leader_epoch;
@@ -91,7 +91,7 @@ async fn a_consumer_is_sent_to_the_follower_in_its_rack() {
             assert_eq!((error(&data), data.preferred_read_replica.0), (wanted, -1));
         }
     }
-    // Fenced brokers and those outside of the ISR serve no consumers.
+    // Fence the follower, which also removes it from the ISR. Consumers are then no longer redirected to it.
     decide(&pair.leader, Event::FenceBroker(NodeId(2))).await;
     assert_eq!(pair.fetch(&pair.leader, FETCH).await.preferred_read_replica.0, -1);
     pair.stop().await;
@@ -116,17 +116,18 @@ async fn a_follower_serves_records_up_to_its_high_watermark() {
     until("the follower has the high watermark", || follower.log().high_watermark() == Offset(1)).await;
     let data = pair.fetch(&pair.follower, FETCH).await;
     assert_eq!((error(&data), data.high_watermark, has_records(&data)), (ErrorCode::None, 1, true));
-    assert_eq!(data.preferred_read_replica.0, -1, "only a leader names preferred read replicas");
+    assert_eq!(data.preferred_read_replica.0, -1, "a follower should not name a preferred read replica");
     let epoch = pair.epoch();
     let send = |from, leader_epoch| pair.fetch(&pair.follower, Fetch { from, leader_epoch, ..FETCH });
     assert_eq!(error(&send(0, epoch).await), ErrorCode::None);
     assert_eq!(error(&send(0, epoch + 1).await), ErrorCode::UnknownLeaderEpoch);
     assert_eq!(error(&send(2, epoch).await), ErrorCode::OffsetOutOfRange);
-    // A client that does not know of preferred read replicas cannot fetch from a follower.
+    // Fetch v10 predates preferred read replicas, so the follower rejects it.
     let old = Fetch { version: 10, ..FETCH };
     assert_eq!(error(&pair.fetch(&pair.follower, old).await), ErrorCode::NotLeaderOrFollower);
 
-    // Records that are not known to be committed are invisible, and a fetch at their offset is not an error.
+    // Append a record above the follower's high watermark. Fetches up to the log end offset must succeed, but must not
+    // return that record.
     node(&pair.follower).fetchers.stop().await;
     let mut batch = BatchBuilder::new(BatchSettings::default());
     batch.append(None, Some(b"uncommitted"), &[], Timestamp(1));
@@ -176,7 +177,7 @@ async fn only_leaders_respond_to_offset_queries() {
         let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic.clone()]);
         let response = send(follower, 7, request).await;
         assert_eq!(response.topics[0].partitions[0].error_code, wanted.code());
-        // A debugging consumer may query any replica.
+        // Repeat the request as a debugging consumer (replica id -2), which may query any replica.
         let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-2)).with_topics(vec![topic]);
         let response = send(follower, 7, request).await;
         let data = &response.topics[0].partitions[0];
@@ -235,11 +236,11 @@ async fn a_new_leader_returns_no_offsets_above_its_high_watermark() {
         let data = &response.topics[0].partitions[0];
         (ErrorCode::from_code(data.error_code).unwrap(), data.offset)
     };
-    assert_eq!(offset(5, -1, -1).await, (ErrorCode::OffsetNotAvailable, -1), "the latest offset is not known yet");
+    assert_eq!(offset(5, -1, -1).await, (ErrorCode::OffsetNotAvailable, -1), "the latest offset should be withheld");
     assert_eq!(offset(4, -1, -1).await, (ErrorCode::LeaderNotAvailable, -1), "v4 predates OFFSET_NOT_AVAILABLE");
     assert_eq!(offset(5, -1, 2).await, (ErrorCode::OffsetNotAvailable, -1), "no record has such a late timestamp");
-    assert_eq!(offset(5, -1, -2).await, (ErrorCode::None, 0), "the earliest offset is known");
+    assert_eq!(offset(5, -1, -2).await, (ErrorCode::None, 0), "the earliest offset should be available");
     assert_eq!(offset(5, -1, 1).await, (ErrorCode::None, 0), "a committed record should be found by timestamp");
-    assert_eq!(offset(5, 2, -1).await, (ErrorCode::None, 2), "replicas get the log end offset");
+    assert_eq!(offset(5, 2, -1).await, (ErrorCode::None, 2), "a replica should get the log end offset");
     pair.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Checkpoints and retention run on time, even while the controller does not respond.
+//! Background work runs on time: checkpoints (even while the controller does not respond) and file deletion.
 
 use std::net::TcpListener;
 
@@ -34,11 +34,11 @@ async fn checkpoints_are_written_while_the_controller_does_not_respond() {
     let controller = node_of("controller", 1, port, &dirs[0]).await;
     let broker = node_of("broker", 2, port, &dirs[1]).await;
     controller.stop().await.unwrap();
-    // Accepts connections, and never responds.
+    // Replace the controller with a listener that lets the broker connect but never responds.
     let _silent = TcpListener::bind(("127.0.0.1", port)).unwrap();
     let (node, at, id) = (node(&broker), TopicPartition::new(TOPIC, 0), host::random::uuid());
     node.pending_assignments.lock().insert((id, PartitionIndex(0)), host::random::uuid());
-    until("the assignment is sent to the controller", || node.pending_assignments.lock().is_empty()).await;
+    until("the directory assignment is sent", || node.pending_assignments.lock().is_empty()).await;
     node.logs.get_or_create(&at, id, None, &LogConfig::default()).unwrap();
     let checkpoint = dirs[1].path().join("replication-offset-checkpoint");
     until("the high watermark is written", || {

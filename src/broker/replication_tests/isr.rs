@@ -1,4 +1,4 @@
-//! Dead followers leave the ISR in time, whatever else happens.
+//! A follower that stops fetching leaves the ISR, even while the leader keeps proposing other ISR changes.
 
 use model::PartitionEpoch;
 use replication::leader::IsrChange;
@@ -13,8 +13,8 @@ async fn a_dead_follower_leaves_the_isr_while_other_changes_are_proposed() {
     node(&pair.follower).fetchers.stop().await;
     let leader = node(&pair.leader);
     let other = leader.partitions.get(pair.topic, PartitionIndex(1)).unwrap();
-    // Each change has an old partition epoch and is rejected. Heartbeats keep the follower unfenced, so only its lag
-    // can remove it from the ISR.
+    // Keep proposing ISR changes for another partition; each is rejected for its stale partition epoch. Also send
+    // heartbeats to keep the follower unfenced, so that only its lag can remove it from the ISR.
     let changes = async {
         loop {
             let (leader_epoch, partition_epoch) = (other.leader_epoch(), PartitionEpoch(-1));

@@ -43,7 +43,7 @@ async fn a_new_partition_is_fetched_without_reconnecting_or_waiting_for_the_pend
             Reply::CreatePartitions(results) => assert!(results.iter().all(|(_, it)| it.is_ok()), "{results:?}"),
             other => panic!("{other:?}"),
         }
-        // The follower cannot open new connections to the leader from now on.
+        // Give the follower metadata with a wrong port for the leader, so that it cannot open new connections.
         let published = node(&pair.leader).published();
         let mut image = published.image.clone();
         let mut moved = RegisterBrokerRecord::clone(&image.brokers[&NodeId(1)]);
@@ -53,6 +53,6 @@ async fn a_new_partition_is_fetched_without_reconnecting_or_waiting_for_the_pend
         host::task::blocking(move || follower.apply_metadata(Arc::new(image), published.offset)).await.unwrap();
         assert_eq!(pair.produce_to(index, b"value", -1, 20_000).await, (ErrorCode::None, 0), "partition {index}");
     }
-    assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 1), "the other partitions are still fetched");
+    assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 1), "the other partitions should still be fetched");
     pair.stop().await;
 }

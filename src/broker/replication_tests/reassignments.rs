@@ -45,7 +45,7 @@ async fn a_leader_whose_replica_is_reassigned_rejects_records_and_deletes_its_lo
     pair.publish_to_follower().await;
     assert!(pair.replica(&pair.follower).is_leader() && pair.is_here(&pair.follower));
 
-    // The broker gets a new replica, not its old log.
+    // Assign the partition to broker 1 again. Its old log is gone, so it must fetch the record as a follower.
     pair.reassign(&[1, 2]).await;
     pair.publish_to_follower().await;
     until("the new replica has caught up", || {
@@ -65,7 +65,7 @@ async fn a_follower_whose_replica_is_reassigned_deletes_its_log() {
     pair.reassign(&[1]).await;
     pair.publish_to_follower().await;
     assert!(!pair.is_here(&pair.follower) && pair.is_here(&pair.leader));
-    assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 1), "the removed follower is not waited for");
+    assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 1), "acks=all should not wait for broker 2");
     pair.stop().await;
 }
 

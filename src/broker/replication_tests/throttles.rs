@@ -45,11 +45,12 @@ async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate: &str)
     let (took, end) = (begun.elapsed_ms(), pair.end(0));
     assert!(end < BATCHES && took < 3_000, "only partition 0 should be throttled; partition 1 took {took} ms");
     until("partition 0 is copied", || pair.end(0) == BATCHES).await;
-    // 300,000 bytes at 100,000 a second; the first second's share and the batch that exceeds it are sent at once.
+    // 300,000 bytes at 100,000 per second would take 3 s. Expect less, because the first second's quota and one more
+    // batch are sent without delay.
     assert!(begun.elapsed_ms() >= 1_600, "{} ms", begun.elapsed_ms());
     until("the follower is in the ISR again", || pair.isr() == [1, 2]).await;
 
-    // In-sync replicas are never throttled.
+    // In-sync replicas are never throttled, so the same amount of data must now replicate quickly.
     let begun = host::clock::monotonic();
     for offset in 0..BATCHES {
         assert_eq!(pair.produce_to(0, &[0; BATCH], -1, 10_000).await, (ErrorCode::None, BATCHES + offset));

@@ -116,7 +116,7 @@ async fn sasl_tokens_have_no_headers_after_a_v0_handshake() {
     assert_eq!(response[4..6], [0, 0]);
     assert_eq!(exchange(&requests, &mut responses, b"\0\0\0\x06\0bob\0b").await, "");
     let again = exchange(&requests, &mut responses, &frame(1, &handshake)).await;
-    assert_eq!(again[4..6], [0, 34], "ILLEGAL_SASL_STATE");
+    assert_eq!(again[4..6], [0, 34], "a second handshake should fail with ILLEGAL_SASL_STATE");
     node.stop().await.unwrap();
 }
 
@@ -137,7 +137,7 @@ async fn a_session_expires_unless_the_client_reauthenticates() {
         client::connect("127.0.0.1", port, &ChannelBuilder::default(), -1, deadline).await.unwrap();
     exchange(&lazy, &mut lazy_responses, &frame(1, &handshake)).await;
     exchange(&lazy, &mut lazy_responses, &authenticate(b"\0bob\0b")).await;
-    // The first re-authentication may follow at once, each further one after a second.
+    // Re-authentications must be a second apart, so pause between them. The first may follow the login at once.
     for pause_ms in [0, 1_100, 1_100] {
         exchange(&requests, &mut responses, &frame(1, &handshake)).await;
         let response = exchange(&requests, &mut responses, &authenticate(b"\0bob\0b")).await;

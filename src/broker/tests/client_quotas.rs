@@ -79,7 +79,7 @@ impl Client {
         (response.topics[0].error_code, response.throttle_time_ms)
     }
 
-    /// Fetches from the beginning. Returns the bytes and the throttle time.
+    /// Fetches from the beginning. Returns the number of record bytes and the throttle time.
     async fn fetch(&mut self) -> (usize, i32) {
         let partition = FetchPartition::default().with_partition_max_bytes(i32::MAX);
         let topic = FetchTopic::default().with_topic(TopicName(text("a"))).with_partitions(vec![partition]);
@@ -109,7 +109,7 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     admin.set_quota("limited", "producer_byte_rate", 100_000.0).await;
     admin.set_quota("limited", "consumer_byte_rate", 100_000.0).await;
 
-    // The response arrives at once, and the next one after the throttle time.
+    // Exceed the quota. This request should be answered at once, but the next one only after the throttle time.
     let mut limited = Client::connect(address, "limited").await;
     let started = monotonic();
     let throttle_ms = limited.send(9, &produce(1, 15)).await.throttle_time_ms;
@@ -128,7 +128,8 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     }
     let (all, _) = admin.fetch().await;
     assert!(all > 39 * RECORD);
-    // The first batch is sent whole, although it exceeds the quota of the window. The next response has no records.
+    // Fetch the first batch three times. It is sent whole, although it exceeds the allowance of one quota window.
+    // The throttled responses in between should have no records.
     let mut consumer = Client::connect(address, "limited").await;
     let mut fetched = 0;
     let started = monotonic();
@@ -155,7 +156,7 @@ async fn controller_mutations_above_the_quota_are_rejected_or_throttled() {
     let mut another = Client::connect(node.addresses()[0], "limited").await;
     let (error, throttle_ms) = another.create(7, "c").await;
     assert!(error == ErrorCode::ThrottlingQuotaExceeded.code() && throttle_ms > 0, "{error}, {throttle_ms} ms");
-    assert_eq!(another.create(7, "c").await, (0, 0), "the connection was muted for long enough");
+    assert_eq!(another.create(7, "c").await, (0, 0), "the retry should succeed once the connection is unmuted");
     assert_eq!(admin.create(7, "d").await, (0, 0));
     node.stop().await.unwrap();
 }

@@ -32,7 +32,7 @@ use wire::broker_heartbeat::BrokerHeartbeatRequest;
 
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
-/// Sends a request to a node of this machine, over its own connection.
+/// Sends a request to a node on this machine, over a new connection.
 async fn send<R: Request>(port: u16, version: i16, request: R) -> R::Response {
     TestClient::connect((Ipv4Addr::LOCALHOST, port).into()).await.send(version, version, &request).await
 }
@@ -134,7 +134,7 @@ async fn three_combined_nodes_form_a_cluster() {
         let quorum = &response.topics[0].partitions[0];
         assert_eq!((response.error_code, quorum.error_code, quorum.current_voters.len()), (0, 0, 3), "{response:?}");
         assert_eq!(response.nodes.len(), 3);
-        assert!(quorum.observers.is_empty(), "all nodes are voters");
+        assert!(quorum.observers.is_empty(), "all nodes should be voters");
     }
     nodes.stop().await;
 }
@@ -191,7 +191,7 @@ async fn a_controller_rejects_stale_heartbeats_and_invalid_envelopes() {
         let response = send(port, version, stale_heartbeat.clone()).await;
         assert_eq!(response.error_code, ErrorCode::StaleBrokerEpoch.code());
     }
-    // A heartbeat is not forwardable.
+    // Wrap a heartbeat in an envelope. Heartbeats cannot be forwarded, so the controller must reject it.
     let mut inner = BytesMut::new();
     let header = RequestHeader::default().with_request_api_key(BrokerHeartbeatRequest::KEY).with_request_api_version(1);
     header.encode(&mut inner, BrokerHeartbeatRequest::header_version(1)).unwrap();
@@ -225,8 +225,8 @@ async fn a_broker_whose_directories_are_cordoned_gets_no_partitions() {
         let response = send(port, 1, request).await;
         assert_eq!(response.responses[0].error_code, 0, "{response:?}");
         let mut error_codes = Vec::new();
-        // The broker reports its cordoned directories in a heartbeat, which may be in flight when the configuration is
-        // already in effect.
+        // Retry until the result is the expected one: the controller learns of the cordoned directories from a broker
+        // heartbeat, which may not have arrived yet.
         while error_codes.last() != Some(&expected.code()) {
             assert!(error_codes.len() < 500, "{error_codes:?}");
             let topic = name(&format!("topic-{round}-{}", error_codes.len())).into();

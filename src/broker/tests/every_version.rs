@@ -34,7 +34,7 @@ fn send<R: Request>(client: &mut TestClient, version: i16, layout: i16, request:
     Handle::current().block_on(client.send(version, layout, request))
 }
 
-/// Sends the request in every version of the API.
+/// Sends the request in every advertised version of the API. Versions above `newest_layout` are encoded like that one.
 fn send_all_versions<R: Request>(stream: &mut TestClient, newest_layout: i16, request: impl Fn(i16) -> R) {
     let api = broker::apis::APIS.iter().find(|api| api.key as i16 == R::KEY).unwrap();
     for version in api.min..=api.max.min(newest_layout) {
@@ -143,7 +143,7 @@ async fn every_version_has_a_response() {
             let dir = alter_replica_log_dirs_request::AlterReplicaLogDir::default();
             AlterReplicaLogDirsRequest::default().with_dirs(vec![dir.with_topics(vec![topic.with_partitions(vec![0])])])
         });
-        // The codec lacks DescribeLogDirs v5; the `wire` crate tests the encoding of that version.
+        // Skip DescribeLogDirs v5, which the codec lacks. The `wire` crate tests the encoding of that version.
         for version in 1..=4 {
             send(s, version, version, &DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None)));
         }
@@ -249,7 +249,7 @@ fn classic_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid) 
         .with_rebalance_timeout_ms(if version == 0 { -1 } else { 10_000 })
         .with_protocol_type(text("consumer"))
         .with_protocols(vec![protocol]);
-    // The coordinator may still be loading.
+    // Retry while the coordinator is loading (error 14, COORDINATOR_LOAD_IN_PROGRESS).
     let mut joined = loop {
         let joined = send(s, version, version, &join);
         if joined.error_code != 14 {
@@ -259,7 +259,7 @@ fn classic_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid) 
     };
     wait_until_loaded(s);
     if version >= 4 {
-        assert_eq!(joined.error_code, 79, "MEMBER_ID_REQUIRED in version {version}");
+        assert_eq!(joined.error_code, 79, "JoinGroup v{version} should return MEMBER_ID_REQUIRED");
         joined = send(s, version, version, &join.with_member_id(joined.member_id));
     }
     assert_eq!((joined.error_code, joined.generation_id, joined.members.len()), (0, 1, 1), "version {version}");
@@ -316,7 +316,7 @@ fn classic_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid) 
     assert!(send(s, v, v, &ListGroupsRequest::default()).groups.iter().any(|it| it.group_id == group));
     let v = version.min(2);
     let delete = DeleteGroupsRequest::default().with_groups_names(vec![group.clone()]);
-    assert_eq!(send(s, v, v, &delete).results[0].error_code, 68, "NON_EMPTY_GROUP in version {version}");
+    assert_eq!(send(s, v, v, &delete).results[0].error_code, 68, "version {version} should get NON_EMPTY_GROUP");
     let v = version.min(5);
     let leave = LeaveGroupRequest::default().with_group_id(group.clone());
     let leaving = leave_group_request::MemberIdentity::default().with_member_id(member.clone());
@@ -345,7 +345,7 @@ async fn unknown_versions_of_api_versions_get_a_version_0_response() {
         stream.read_exact(&mut frame).unwrap();
         // Correlation id, no tags; UNSUPPORTED_VERSION; one API: ApiVersions v0 to v4 (KIP-511).
         assert_eq!(frame, [0, 0, 0, 16, 0, 0, 0, 9, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
-        // The connection stays open.
+        // Send ApiVersions v0 to check that the connection is still open.
         stream.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 10, 0xff, 0xff]).unwrap();
         let mut length = [0; 4];
         stream.read_exact(&mut length).unwrap();
@@ -396,9 +396,9 @@ fn consumer_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid)
     };
     if version > 0 {
         let refused = send(s, version, version, &joins);
-        assert_eq!((refused.error_code, refused.member_id), (42, None), "INVALID_REQUEST without a member id");
+        assert_eq!((refused.error_code, refused.member_id), (42, None), "an empty member id should be invalid");
     }
-    // The coordinator may still be loading.
+    // Retry while the coordinator is loading (error 14, COORDINATOR_LOAD_IN_PROGRESS).
     let joined = loop {
         let joined = send(s, version, version, &joins.clone().with_member_id(member.clone()));
         if joined.error_code != 14 {
@@ -433,7 +433,7 @@ fn consumer_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid)
     assert_eq!(described_member.member_type, [-1, 1][version as usize], "version {version}");
     assert_eq!(described_member.assignment.topic_partitions[0].topic_name, name());
     assert_eq!(described_member.assignment, described_member.target_assignment);
-    assert_eq!(described[0].error_code, 69, "GROUP_ID_NOT_FOUND");
+    assert_eq!(described[0].error_code, 69, "an unknown group should get GROUP_ID_NOT_FOUND");
 
     let list = ListGroupsRequest::default().with_types_filter(vec![StrBytes::from_static_str("consumer")]);
     assert!(send(s, 5, 5, &list).groups.iter().any(|it| it.group_id == group && &*it.group_type == "consumer"));

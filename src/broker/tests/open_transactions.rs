@@ -142,7 +142,7 @@ impl Client {
             .with_group_id(GroupId(text(GROUP)))
             .with_producer_id(PRODUCER.into())
             .with_topics(vec![topic]);
-        // The coordinator may still be loading.
+        // Retry while the coordinator is loading (error 14, COORDINATOR_LOAD_IN_PROGRESS).
         loop {
             match self.send(4, &request).topics[0].partitions[0].error_code {
                 14 => std::thread::yield_now(),
@@ -183,10 +183,10 @@ async fn read_committed_consumers_wait_for_the_marker() {
         assert_eq!(client.end("a-topic", 0, false, 0, 0), ErrorCode::None);
         assert_eq!((client.fetch(0), client.open_transaction()), ((3, true, vec![0]), -1));
         assert_eq!(client.produce(0, 2), Ok(3));
-        assert_eq!(client.fetch(0), (3, true, vec![0]), "the first transaction can be read meanwhile");
+        assert_eq!(client.fetch(0), (3, true, vec![0]), "records before the open transaction should be readable");
         assert_eq!(client.end("a-topic", 0, true, 0, 0), ErrorCode::None);
         assert_eq!(client.fetch(0), (5, true, vec![0]));
-        assert_eq!(client.fetch(3), (5, true, vec![]), "a committed transaction has no aborted range");
+        assert_eq!(client.fetch(3), (5, true, vec![]), "a committed transaction should have no aborted range");
     })
     .await;
 }
@@ -220,7 +220,7 @@ async fn offsets_are_unstable_until_the_marker() {
         assert_eq!(client.end("__consumer_offsets", 1, false, 2, 2), ErrorCode::TransactionCoordinatorFenced);
         assert_eq!(client.stable_offset(), Err(ErrorCode::UnstableOffsetCommit));
         assert_eq!(client.end("__consumer_offsets", 1, false, 3, 2), ErrorCode::None);
-        assert_eq!(client.stable_offset(), Ok(42), "the second transaction was aborted");
+        assert_eq!(client.stable_offset(), Ok(42), "the aborted offset should be discarded");
         assert_eq!(client.commit_offset(60), ErrorCode::InvalidProducerEpoch, "a late commit should fail");
     })
     .await;
@@ -229,7 +229,7 @@ async fn offsets_are_unstable_until_the_marker() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_appended_without_a_verification() {
     run(true, |client| {
-        // No transaction coordinator exists. Clients retry after this error.
+        // There is no transaction coordinator to verify the transaction, so expect a retriable error.
         assert_eq!(client.produce(0, 0), Err(ErrorCode::NotEnoughReplicas));
         assert_eq!(client.fetch(0), (0, false, vec![]));
         client.send(0, &FindCoordinatorRequest::default().with_key(text(GROUP)));

@@ -1,4 +1,4 @@
-//! Ottla's own tagged fields over a socket: the producers of a topic, and the history of groups of both protocols.
+//! Ottla's own tagged fields over a socket: the producers of a topic, and the history of classic and consumer groups.
 
 use broker::Running;
 use client::{ChannelBuilder, RequestSender, ResponseReceiver};
@@ -96,7 +96,7 @@ async fn a_leader_knows_the_producers_of_its_topic() {
     let topic = TopicRequest::default().with_name(text("orders").into()).with_partition_indexes(vec![0]);
     let request = DescribeProducersRequest::default().with_topics(vec![topic]);
     let fields = shop.send(&request).await.topics.remove(0).unknown_tagged_fields;
-    assert!(fields.is_empty(), "only clients that request the field get it");
+    assert!(fields.is_empty(), "only clients that request the field should get it");
     let request = request.with_unknown_tagged_fields(own_fields::request::<TopicProducers>());
     let fields = shop.send(&request).await.topics.remove(0).unknown_tagged_fields;
     let producers = own_fields::get::<TopicProducers>(&fields).unwrap().producers;

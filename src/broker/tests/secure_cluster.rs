@@ -1,4 +1,4 @@
-//! A cluster whose listeners all use SASL_SSL: the nodes log in to each other, and so does a client.
+//! A cluster whose listeners all use SASL_SSL: the nodes log in to each other, and a client logs in to them.
 
 #[path = "../test_port.rs"]
 mod test_port;
@@ -123,8 +123,8 @@ async fn produce(client: &mut Connection, partition: i32) -> i16 {
     batch.append(None, Some(b"value"), &[], host::clock::now());
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build().unwrap()));
     let topic = TopicProduceData::default().with_name(TopicName("t".into())).with_partition_data(vec![data]);
-    // The timeout is below `replica.lag.time.max.ms`, so the ISR cannot shrink in time: success means that the
-    // followers have fetched the record.
+    // The timeout is below `replica.lag.time.max.ms`, so the ISR cannot shrink while the request waits. Success
+    // therefore means that the followers have fetched the record.
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(20_000).with_topic_data(vec![topic]);
     client.call(&request, deadline()).await.unwrap().responses[0].partition_responses[0].error_code
 }

@@ -1,5 +1,4 @@
-//! A transaction from its first partition to its markers, over a socket, in all versions of the protocol, and across a
-//! restart.
+//! End-to-end tests of transactions, from AddPartitionsToTxn to the markers: in all API versions, and across a restart.
 
 #[path = "../test_client.rs"]
 mod test_client;
@@ -40,7 +39,7 @@ async fn with_client<T: Send + 'static>(node: &Running, run: impl FnOnce(&mut Cl
 
 struct Client(TestClient);
 
-/// A producer as the coordinator has initialized it.
+/// The producer id and epoch that the coordinator assigned.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Producer {
     id: i64,
@@ -121,7 +120,7 @@ impl Client {
         response.responses[0].partition_responses.iter().map(|partition| partition.error_code).collect()
     }
 
-    /// Ends the transaction. Returns the producer id and epoch for the next one; both are -1 before version 5.
+    /// Ends the transaction. Returns the producer id and epoch for the next one; both are -1 before EndTxn v5.
     fn end(&mut self, version: i16, producer: Producer, commit: bool) -> Result<Producer, i16> {
         let request = EndTxnRequest::default()
             .with_transactional_id(text(ID).into())
@@ -217,7 +216,7 @@ async fn transactions_work_in_every_version() {
             committed.push(value);
             let aborted = committed.len().div_ceil(2);
             for partition in 0..PARTITIONS {
-                // The consumer drops the records of aborted transactions by itself.
+                // Expect the aborted records too: the broker returns them, and the consumer has to filter them out.
                 assert_eq!(client.read(partition, READ_COMMITTED), (committed.clone(), aborted), "version {version}");
             }
         }
@@ -226,7 +225,7 @@ async fn transactions_work_in_every_version() {
     node.stop().await.unwrap();
 }
 
-/// Produces at once after each EndTxn, while the coordinator still writes the markers.
+/// Produces right after each EndTxn, while the coordinator is still writing the markers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_may_follow_the_previous_one_immediately() {
     let dir = tempfile::tempdir().unwrap();
@@ -258,11 +257,11 @@ async fn a_second_producer_fences_the_first() {
         assert_eq!(client.produce(11, first, 0, "first"), [0; PARTITIONS as usize]);
         let second = client.init(4);
         assert!(second.id == first.id && second.epoch > first.epoch, "{first:?}, {second:?}");
-        assert_eq!(client.read(0, READ_COMMITTED), (vec!["first".to_owned()], 1), "the transaction is aborted");
+        assert_eq!(client.read(0, READ_COMMITTED), (vec!["first".to_owned()], 1), "the transaction should be aborted");
         assert_eq!(
             client.end(1, first, true),
             Err(ErrorCode::InvalidProducerEpoch.code()),
-            "v1 predates PRODUCER_FENCED"
+            "EndTxn v1 predates PRODUCER_FENCED"
         );
         assert_eq!(client.end(4, first, true), Err(ErrorCode::ProducerFenced.code()));
         let fenced = ErrorCode::InvalidProducerEpoch.code();
@@ -302,7 +301,7 @@ async fn a_transaction_continues_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn descriptions_beyond_the_size_limit_of_a_response_are_errors() {
+async fn describe_transactions_returns_errors_once_the_response_is_too_large() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;
     with_client(&node, |client| {
@@ -313,7 +312,7 @@ async fn descriptions_beyond_the_size_limit_of_a_response_are_errors() {
             assert_eq!(client.send(7, &CreateTopicsRequest::default().with_topics(topics)).topics[0].error_code, 0);
             assert_eq!(client.add_partitions(3, producer, &name), [0; PARTITIONS as usize]);
         }
-        // Each description takes about 2,600 bytes.
+        // Each description takes about 2,600 bytes, so 40,000 of them exceed the response size limit.
         let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![text(ID).into(); 40_000]);
         let states = client.send(0, &request).transaction_states;
         assert_eq!(states[0].topics.len(), 10);

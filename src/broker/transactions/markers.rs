@@ -1,7 +1,7 @@
 //! Writes transaction markers to the leaders of their partitions (`TransactionMarkerChannelManager`).
 //!
 //! Markers for partitions that this broker leads are written at once. Those for another broker are sent in
-//! WriteTxnMarkers requests, one at a time: markers that arrive meanwhile are batched into the next request.
+//! WriteTxnMarkers requests, one request at a time: markers that arrive meanwhile are batched into the next request.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -93,7 +93,7 @@ impl Channel {
         self.queue.lock().push_back(QueuedMarker { marker, results });
         loop {
             let pool = self.pool.lock().await;
-            // An earlier request may already have sent this marker.
+            // Check for results first: another task may have sent this marker while this task waited for the lock.
             match received.try_recv() {
                 Ok(results) => return results,
                 Err(oneshot::error::TryRecvError::Closed) => return Results::new(),
@@ -103,7 +103,7 @@ impl Channel {
             let response = call(&node, &pool, to, WriteTxnMarkersRequest { markers, ..Default::default() }).await;
             let mut by_producer = response.map(by_producer).unwrap_or_default();
             for (producer, results) in senders {
-                // The receiver is gone only if the node is stopping.
+                // Ignore a send error: the receiver is gone only if the node is stopping.
                 let _ = results.send(by_producer.remove(&producer).unwrap_or_default());
             }
         }

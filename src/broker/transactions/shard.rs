@@ -70,7 +70,7 @@ impl CoordinatorShard for Transactions {
             Command::AllocateProducerId => Some(Event::ProducerIds(match node.next_producer_id().await {
                 Ok(id) => id.0..id.0.saturating_add(1),
                 Err(error) => {
-                    tracing::warn!(%error, "no producer id can be allocated");
+                    tracing::warn!(%error, "failed to allocate a producer id");
                     0..0
                 }
             })),

@@ -22,7 +22,7 @@ use crate::coordinators::{CoordinatorShard, leader_for};
 use crate::node::Node;
 use crate::text::{text, topic_name};
 
-/// The partitions that are not verified, each with its error; or an error for all partitions.
+/// The partitions that failed verification, each with its error; or an error for all partitions.
 type Verified = Result<BTreeMap<TopicPartition, ErrorCode>, ErrorCode>;
 type Unverified = UnverifiedTransaction<oneshot::Sender<Verified>>;
 

@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::{connect, line};
 use crate::args::Bootstrap;
 
-/// Returns the APIs of each broker in the cluster.
+/// Returns a listing of the API versions that each broker in the cluster supports.
 pub async fn run(args: &Bootstrap) -> Result<String> {
     let mut cluster = connect(args).await?;
     let request = ApiVersionsRequest::default()

@@ -28,7 +28,8 @@ pub async fn run(args: &Topics) -> Result<String> {
             let topics = metadata(&mut cluster, topic).await?;
             let error = topics.iter().map(|it| it.error_code).find(|code| *code != 0);
             match topic.zip(error) {
-                // Kafka's tool also treats a topic as missing if its name is invalid or ACLs hide it.
+                // With `--if-exists`, ignore any topic error: Kafka's tool also treats a topic as missing if its name
+                // is invalid or ACLs hide it.
                 Some(_) if args.if_exists => Ok(String::new()),
                 Some((topic, code)) if code == ErrorCode::UnknownTopicOrPartition.code() => {
                     bail!("Topic '{topic}' does not exist as expected")

@@ -1,4 +1,4 @@
-//! The pool: reuse, replacement and the limits for idle connections.
+//! The connection pool: reuse, replacement and the limits for idle connections.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use crate::validator::{any, list};
 keys! {
     pub(crate) ROWS;
     "metrics" List "" list(), Medium Resource,
-        "Prefixes of the names of metrics that clients are to push, comma separated; * is all of them.";
+        "Name prefixes of the metrics that clients should push, comma separated; * selects all metrics.";
     "interval.ms" Int "300000" any(), Medium Resource,
         "Interval at which clients push their metrics, from 100 to 3600000.";
     "match" List "" list(), Medium Resource,

@@ -12,7 +12,7 @@ keys! {
     "group.coordinator.background.threads" Int "2" at_least(1), High ReadOnly,
         "Threads for long operations of group coordinators, such as matching regular expressions.";
     "group.coordinator.append.linger.ms" Int "-1" at_least(-1), Medium ReadOnly,
-        "Time for which the coordinator collects writes into one batch; -1 collects while an earlier batch is being committed.";
+        "Time for which the coordinator collects writes into one batch. With -1, writes are collected only while an earlier batch is being committed.";
     "offsets.commit.timeout.ms" Int "5000" at_least(1), High ReadOnly,
         "Maximum time to wait for a write to the offsets topic to reach all in-sync replicas.";
     "offsets.load.buffer.size" Int "5242880" at_least(1), High ReadOnly,
@@ -20,7 +20,7 @@ keys! {
     "offsets.topic.replication.factor" Short "3" at_least(1), High ReadOnly,
         "Replication factor of the offsets topic. The topic cannot be created until the cluster has this many brokers.";
     "offsets.topic.num.partitions" Int "50" at_least(1), High ReadOnly,
-        "Partitions of the offsets topic. Never change it once the topic exists.";
+        "Number of partitions of the offsets topic. Never change it once the topic exists.";
     "offsets.topic.segment.bytes" Int "104857600" at_least(1), High ReadOnly,
         "Segment size of the offsets topic; small segments are compacted and loaded sooner.";
     "offsets.topic.compression.codec" Int "0" any(), High ReadOnly,
@@ -58,7 +58,7 @@ keys! {
     "group.consumer.assignors" List "uniform,range" Validator::List { of: &[], empty: false, null: false }, Medium ReadOnly,
         "Server-side assignors of consumer groups, by name or Java class. The first one is the default.";
     "group.consumer.migration.policy" String "bidirectional" Validator::OneOfAnyCase(&["DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"]), Medium ReadOnly,
-        "Permitted conversions between classic and consumer groups with members: upgrade, downgrade, bidirectional or disabled.";
+        "Permitted conversions of non-empty groups between the classic and consumer protocols: upgrade, downgrade, bidirectional or disabled.";
     "group.consumer.assignment.interval.ms" Int "1000" at_least(0), Medium ClusterWide,
         "Minimum time between two assignments of a consumer group.";
     "group.consumer.min.assignment.interval.ms" Int "0" at_least(0), Medium ReadOnly,

@@ -12,11 +12,11 @@ keys! {
     "listener.security.protocol.map" String "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT" any(), Low PerBroker,
         "Security protocol of each listener, as NAME:PROTOCOL with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.";
     "socket.send.buffer.bytes" Int "102400" any(), High ReadOnly,
-        "Send buffer of each connection in the operating system; -1 leaves it to the system.";
+        "Size of each socket's send buffer (SO_SNDBUF); -1 uses the operating system's default.";
     "socket.receive.buffer.bytes" Int "102400" any(), High ReadOnly,
-        "Receive buffer of each connection in the operating system; -1 leaves it to the system.";
+        "Size of each socket's receive buffer (SO_RCVBUF); -1 uses the operating system's default.";
     "socket.request.max.bytes" Int "104857600" at_least(1), High ReadOnly,
-        "Largest request that is read. A connection that announces more is closed.";
+        "Maximum size of a request in bytes. A connection that sends a larger request is closed.";
     "socket.listen.backlog.size" Int "50" at_least(1), Medium ReadOnly,
         "Maximum number of connections that wait to be accepted. The operating system may have a lower limit.";
     "max.connections.per.ip" Int "2147483647" at_least(0), Medium ClusterWide,
@@ -36,5 +36,5 @@ keys! {
     "queued.max.request.bytes" Long "-1" any(), Medium ReadOnly,
         "Maximum size of queued requests in bytes; -1 is unlimited. Must be at least socket.request.max.bytes.";
     "num.network.threads" Int "3" at_least(1), High ClusterWide,
-        "Threads of each listener that read and write. Kept for compatibility; a dynamic update can at most halve or double the value.";
+        "Number of network threads per listener. Kept for compatibility; a dynamic update can at most halve or double the value.";
 }

@@ -12,7 +12,7 @@ keys! {
     "log.dirs" List null Validator::List { of: &[], empty: false, null: true }, High ReadOnly,
         "Log directories, comma separated, ideally one per disk. The default is the value of log.dir.";
     "cordoned.log.dirs" List "" Validator::List { of: &[], empty: true, null: true }, Medium PerBroker,
-        "Log directories that get no new partitions, comma separated; * is all of them.";
+        "Log directories that get no new partitions, comma separated; * means all of them.";
     "log.segment.bytes" Int "1073741824" at_least(1048576), High ClusterWide,
         "Size at which a segment is full. Topics override it with segment.bytes.";
     "log.roll.ms" Long null any(), High ClusterWide,
@@ -24,7 +24,7 @@ keys! {
     "log.roll.jitter.hours" Int "0" at_least(0), High ReadOnly,
         "As log.roll.jitter.ms, in hours; log.roll.jitter.ms wins.";
     "log.retention.ms" Long null any(), High ClusterWide,
-        "Age at which a segment is deleted, -1 for never; log.retention.minutes or .hours if it is not set. Topics override it with retention.ms.";
+        "Age at which a segment is deleted; -1 is unlimited. If it is not set, log.retention.minutes or log.retention.hours applies. Topics override it with retention.ms.";
     "log.retention.minutes" Int null any(), High ReadOnly,
         "As log.retention.ms, in minutes; log.retention.ms wins.";
     "log.retention.hours" Int "168" any(), High ReadOnly,
@@ -48,7 +48,7 @@ keys! {
     "log.flush.interval.ms" Long null any(), High ClusterWide,
         "Maximum time before a record is flushed to disk. The default is the value of log.flush.scheduler.interval.ms. Topics override it with flush.ms.";
     "log.flush.offset.checkpoint.interval.ms" Int "60000" at_least(0), High ReadOnly,
-        "Interval at which the recovery points of the logs are written. Recovery after a crash starts there.";
+        "Interval at which the recovery points of the logs are written. After a crash, each log is recovered from its recovery point.";
     "log.flush.start.offset.checkpoint.interval.ms" Int "60000" at_least(0), High ReadOnly,
         "Interval at which the log start offsets are written.";
     "log.preallocate" Boolean "false" any(), Medium ClusterWide,
@@ -72,5 +72,5 @@ keys! {
     "log.dir.failure.timeout.ms" Long "30000" at_least(1), Low ReadOnly,
         "Time within which the controller must acknowledge the failure of a log directory. Otherwise the broker shuts down.";
     "log.initial.task.delay.ms" Long "30000" at_least(0), Low ReadOnly internal,
-        "Delay of the first maintenance of logs after the start. For tests.";
+        "Delay between startup and the first run of the log maintenance tasks. For tests.";
 }

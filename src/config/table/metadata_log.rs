@@ -16,7 +16,7 @@ keys! {
     "metadata.log.segment.ms" Long "604800000" any(), High ReadOnly,
         "Age at which a segment of the metadata log is rolled.";
     "metadata.max.retention.bytes" Long "104857600" any(), High ReadOnly,
-        "Size of the metadata log with its snapshots above which old ones are deleted. The newest snapshot is retained.";
+        "Size of all metadata segments and snapshots above which old ones are deleted. The newest snapshot is kept.";
     "metadata.max.retention.ms" Long "604800000" any(), High ReadOnly,
         "Age at which metadata segments and snapshots are deleted. The newest snapshot is retained.";
     "metadata.max.idle.interval.ms" Int "500" at_least(0), Low ReadOnly,

@@ -18,5 +18,5 @@ keys! {
     "kafka.metrics.polling.interval.secs" Int "10" at_least(1), Low ReadOnly,
         "Polling interval of the reporters for Yammer metrics, in seconds.";
     "telemetry.max.bytes" Int "1048576" at_least(1), Low ReadOnly,
-        "Largest push of a client's metrics, after compression.";
+        "Maximum size of the metrics that a client pushes in one request, after compression.";
 }

@@ -48,9 +48,9 @@ keys! {
     "remote.log.reader.max.pending.tasks" Int "100" at_least(1), Medium ReadOnly,
         "Maximum number of queued remote reads. Further fetches fail.";
     "log.local.retention.ms" Long "-2" at_least(-2), Medium ClusterWide,
-        "Local retention time of segments that were copied to remote storage; -2 is the value of log.retention.ms.";
+        "Local retention time of segments that were copied to remote storage; -2 means that log.retention.ms applies.";
     "log.local.retention.bytes" Long "-2" at_least(-2), Medium ClusterWide,
-        "Local retention size of a partition whose segments were copied to remote storage; -2 is the value of log.retention.bytes.";
+        "Local retention size of a partition whose segments were copied to remote storage; -2 means that log.retention.bytes applies.";
     "remote.log.manager.copy.max.bytes.per.second" Long "9223372036854775807" at_least(1), Medium ClusterWide,
         "Maximum rate of the uploads to remote storage, in bytes per second.";
     "remote.log.manager.copy.quota.window.num" Int "11" at_least(1), Medium ReadOnly,
@@ -64,7 +64,7 @@ keys! {
     "remote.log.manager.fetch.quota.window.size.seconds" Int "1" at_least(1), Medium ReadOnly,
         "Duration of a sample for the download rate, in seconds.";
     "remote.fetch.max.wait.ms" Int "500" at_least(1), Medium ClusterWide,
-        "Maximum wait of a fetch for remote data.";
+        "Maximum time that a fetch waits for remote data.";
     "remote.list.offsets.request.timeout.ms" Long "30000" at_least(1), Medium ClusterWide,
         "Timeout of a search for offsets in remote segments.";
 }

@@ -18,13 +18,13 @@ keys! {
     "replica.fetch.max.bytes" Int "1048576" at_least(0), Medium ReadOnly,
         "Maximum bytes of each partition in a follower's fetch. The first batch is returned even if it is larger.";
     "replica.fetch.wait.max.ms" Int "500" any(), High ReadOnly,
-        "Maximum wait of a follower's fetch for new records. Must not exceed replica.lag.time.max.ms.";
+        "Maximum time that a follower's fetch waits for new records. Must not exceed replica.lag.time.max.ms.";
     "replica.fetch.backoff.ms" Int "1000" at_least(0), Medium ReadOnly,
         "Delay before a follower fetches a partition again after an error.";
     "replica.fetch.min.bytes" Int "1" any(), High ReadOnly,
-        "Minimum bytes of a response to a follower's fetch, within replica.fetch.wait.max.ms.";
+        "Minimum bytes in a response to a follower's fetch. The leader waits up to replica.fetch.wait.max.ms for them.";
     "replica.fetch.response.max.bytes" Int "10485760" at_least(0), Medium ReadOnly,
-        "Maximum bytes of a follower's fetch.";
+        "Maximum bytes in a response to a follower's fetch.";
     "num.replica.fetchers" Int "1" at_least(1), High ClusterWide,
         "Fetcher threads per source broker. Kept for compatibility; a dynamic update can at most halve or double the value.";
     "replica.high.watermark.checkpoint.interval.ms" Long "5000" any(), High ReadOnly,

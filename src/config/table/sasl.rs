@@ -18,7 +18,7 @@ keys! {
     "sasl.client.callback.handler.class" Class null any(), Medium ReadOnly,
         "Java class that provides credentials for connections to other nodes.";
     "sasl.login.class" Class null any(), Medium ReadOnly,
-        "Java class of the SASL login.";
+        "Java class that performs the SASL login.";
     "sasl.login.callback.handler.class" Class null any(), Medium ReadOnly,
         "Java class that provides the credentials of the SASL login.";
     "sasl.kerberos.service.name" String null any(), Medium PerBroker,

@@ -12,7 +12,7 @@ keys! {
     "num.io.threads" Int "8" at_least(1), High ClusterWide,
         "Threads that work on requests. Kept for compatibility; a dynamic update can at most halve or double the value.";
     "num.replica.alter.log.dirs.threads" Int null any(), High ReadOnly,
-        "Threads that move replicas between log directories; one for each directory if it is not set.";
+        "Threads that move replicas between log directories; the default is one per directory.";
     "background.threads" Int "10" at_least(1), High ClusterWide,
         "Threads for housekeeping.";
     "request.timeout.ms" Int "30000" any(), High ReadOnly,
@@ -20,7 +20,7 @@ keys! {
     "socket.connection.setup.timeout.ms" Long "10000" any(), Medium ReadOnly,
         "Timeout of the first attempt to connect to another node.";
     "socket.connection.setup.timeout.max.ms" Long "30000" any(), Medium ReadOnly,
-        "Maximum timeout of an attempt to connect to another node. It doubles with each failure up to this value.";
+        "Maximum timeout for connecting to another node. The timeout doubles with each failure, up to this value.";
     "config.providers" List "" list(), Low ClusterWide,
         "Names of providers that values may be read from at start, such as secrets in files. Each has settings under config.providers.NAME.";
     "authorizer.class.name" String "" Validator::NonNull, Low ReadOnly,

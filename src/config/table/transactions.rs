@@ -12,7 +12,7 @@ keys! {
     "transaction.state.log.replication.factor" Short "3" at_least(1), High ReadOnly,
         "Replication factor of the transactions topic. The topic cannot be created until the cluster has this many brokers.";
     "transaction.state.log.num.partitions" Int "50" at_least(1), High ReadOnly,
-        "Partitions of the transactions topic. Never change it once the topic exists.";
+        "Number of partitions of the transactions topic. Never change it once the topic exists.";
     "transaction.state.log.segment.bytes" Int "104857600" at_least(1), High ReadOnly,
         "Segment size of the transactions topic; small segments are compacted and loaded sooner.";
     "transaction.partition.verification.enable" Boolean "true" any(), Low ClusterWide,
@@ -30,5 +30,5 @@ keys! {
     "transaction.remove.expired.transaction.cleanup.interval.ms" Int "3600000" at_least(1), Low ReadOnly,
         "Interval between removals of expired transactional ids.";
     "transaction.two.phase.commit.enable" Boolean "false" any(), Low ReadOnly,
-        "Permits transactions without timeout that take part in two-phase commits of another system.";
+        "Lets transactions take part in an external two-phase commit. Such transactions never time out.";
 }

@@ -1,4 +1,4 @@
-//! Settings from the environment variables of Kafka's images.
+//! Settings from the environment variables of Kafka's container images.
 
 use config::{NodeConfig, Settings, container_settings};
 

@@ -35,7 +35,7 @@ fn a_single_node_needs_no_configuration_file() {
 }
 
 #[test]
-fn configurations_are_accepted_and_rejected_as_by_apache_kafka() {
+fn configurations_are_accepted_and_rejected_as_in_apache_kafka() {
     for line in include_str!("../fixtures/rules.tsv").lines() {
         let (changes, kafkas) = line.split_once('\t').expect("each fixture line should contain a tab");
         let ours = node(changes).map(|_| "accepted".to_owned()).unwrap_or_else(|e| e.plain());

@@ -21,7 +21,7 @@ pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bo
     }
     let proposed = NodeConfig::from_layers(layers, false).map_err(AlterConfigError::request)?;
     check_reconfiguration(node, &proposed).map_err(|text| {
-        // Kafka creates this error with the wrong constructor, so that the cause appears as the value.
+        // Reproduce Kafka's garbled message: it uses the wrong constructor, so the cause appears as the invalid value.
         AlterConfigError::request(format!(
             "Invalid value org.apache.kafka.common.config.ConfigException: {text} for configuration Invalid dynamic configuration"
         ))

@@ -1,4 +1,4 @@
-//! The sections that show why a group rebalanced, and who writes to a topic.
+//! Tests of the page sections that show why a group rebalanced, and who writes to a topic.
 
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, FindCoordinatorRequest};
 use tools::queries::ToolError;

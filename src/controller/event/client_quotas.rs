@@ -25,7 +25,7 @@ pub struct QuotaAlteration {
     pub quotas: Vec<(String, Option<f64>)>,
 }
 
-/// A client that creates or deletes partitions (KIP-599).
+/// A client that creates or deletes partitions, and so is subject to the controller mutation quota (KIP-599).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LimitedClient {
     /// The name of the client's principal.

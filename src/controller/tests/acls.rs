@@ -1,4 +1,4 @@
-//! ACLs.
+//! Tests of creating and deleting ACLs.
 
 use expect_test::expect;
 use model::acl::{Acl, AclFilter, AclOperation, AclPermissionType, PatternType, ResourceType};

@@ -46,13 +46,13 @@ fn a_restarted_broker_gets_a_new_epoch() {
     script.text();
     let again = RegisterBroker { incarnation: id(9), ..registration(1) };
     let alive = RegisterBroker { log_dirs: vec![id(7)], ..again.clone() };
-    send(&mut script, "another machine", Event::RegisterBroker(alive));
+    send(&mut script, "same broker id from another machine", Event::RegisterBroker(alive));
     send(&mut script, "new incarnation", Event::RegisterBroker(again.clone()));
     send(&mut script, "same incarnation again", Event::RegisterBroker(again));
     let stale = BrokerHeartbeat { epoch: 9.into(), ..heartbeat(&script, 1) };
     send(&mut script, "heartbeat of the old incarnation", Event::BrokerHeartbeat(stale));
     expect![[r#"
-        > another machine
+        > same broker id from another machine
         < Reply { to: Token(7), body: RegisterBroker(Err(DUPLICATE_BROKER_REGISTRATION "Another broker is registered with that broker id. If the broker was recently restarted this should self-resolve once the heartbeat manager expires the broker's session.")) }
         > new incarnation
         + RegisterBrokerRecord { broker_id: 1, incarnation_id: CQkJCQkJCQkJCQkJCQkJCQ, broker_epoch: 12, end_points: [BrokerEndpoint { name: "PLAINTEXT", host: "h", port: 9092 }], features: [BrokerFeature { name: "metadata.version", min_supported_version: 7, max_supported_version: 30 }, BrokerFeature { name: "eligible.leader.replicas.version", max_supported_version: 1 }, BrokerFeature { name: "group.version", max_supported_version: 1 }, BrokerFeature { name: "share.version", max_supported_version: 1 }, BrokerFeature { name: "streams.version", max_supported_version: 1 }, BrokerFeature { name: "transaction.version", max_supported_version: 2 }], log_dirs: [ZWVlZWVlZWVlZWVlZWVlZQ] }

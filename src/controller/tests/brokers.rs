@@ -181,7 +181,7 @@ fn unclean_leaders_are_elected_only_where_allowed() {
 }
 
 #[test]
-fn a_broker_that_is_not_a_controller_has_dynamic_configs() {
+fn dynamic_configs_can_be_set_on_a_broker_that_is_not_a_controller() {
     let mut script = cluster(2);
     script.text();
     send(&mut script, "broker 2", alter(4, "2", &[("leader.replication.throttled.rate", 0, Some("1000"))]));

@@ -65,7 +65,7 @@ fn invalid_quotas_are_rejected() {
     ] {
         alter(&mut script, "alter", &[(entity, quotas)]);
     }
-    alter(&mut script, "twice", &[(alice, &rate), (alice, &rate)]);
+    alter(&mut script, "duplicate entity", &[(alice, &rate), (alice, &rate)]);
     expect![[r#"
         > alter
         < Reply { to: Token(7), body: AlterClientQuotas([({}, Err(INVALID_REQUEST "Invalid empty client quota entity"))]) }
@@ -89,7 +89,7 @@ fn invalid_quotas_are_rejected() {
         < Reply { to: Token(7), body: AlterClientQuotas([({"user": "alice"}, Err(INVALID_REQUEST "Proposed value for producer_byte_rate is too large for a LONG."))]) }
         > alter
         < Reply { to: Token(7), body: AlterClientQuotas([({"ip": None}, Err(INVALID_REQUEST "Proposed value for connection_creation_rate is too large for an INT."))]) }
-        > twice
+        > duplicate entity
         + ClientQuotaRecord { entity: [EntityData { entity_type: "user", entity_name: "alice" }], key: "producer_byte_rate", value: 5.0 }
         < Reply { to: Token(7), body: AlterClientQuotas([({"user": "alice"}, Err(INVALID_REQUEST "Ignoring duplicate entity ClientQuotaEntity(entries={user=alice})"))]) }
     "#]].assert_eq(&script.text());

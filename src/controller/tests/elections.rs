@@ -144,7 +144,7 @@ fn unclean_leaders_are_elected_periodically_where_allowed() {
 }
 
 #[test]
-fn replicas_that_left_an_isr_below_its_minimum_are_eligible() {
+fn a_removed_replica_is_eligible_if_the_isr_falls_below_min_insync_replicas() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     script.text();
@@ -178,8 +178,8 @@ fn after_an_unclean_restart_a_replica_is_not_eligible() {
         fence(&mut script, broker);
     }
     script.text();
-    // Brokers 2 and 3 are eligible. Broker 3 may have lost its last writes, and broker 1 was not in sync when the last
-    // write was committed.
+    // Brokers 2 and 3 are eligible so far. Restart brokers 3 and 1 uncleanly. Neither may be elected: broker 3 may have
+    // lost its last writes, and broker 1 left the ISR while writes could still be committed.
     for broker in [3, 1] {
         go_silent(&mut script, broker);
         let again = RegisterBroker { incarnation: id(50 + broker as u8), ..registration(broker) };

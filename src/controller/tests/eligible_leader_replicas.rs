@@ -57,11 +57,11 @@ fn a_partition_without_a_leader_keeps_its_elr_when_the_default_of_the_cluster_ch
 }
 
 #[test]
-fn a_leader_that_needs_no_other_replica_clears_the_elr() {
+fn electing_a_leader_clears_the_elr_if_min_isr_is_1() {
     let mut script = without_leader();
     send(&mut script, "min isr", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
     script.text();
-    // Broker 2 commits records alone from now on, so broker 3 must not be elected after it.
+    // Broker 2 becomes leader and can commit records alone. So broker 3 must not be elected once broker 2 is fenced.
     send_heartbeat(&mut script, 2);
     fence(&mut script, 2);
     send_heartbeat(&mut script, 3);

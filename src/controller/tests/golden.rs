@@ -106,7 +106,8 @@ fn record_of(line: &Line<'_>) -> String {
         change.moved = Some((NodeId(*broker), directory(*dir)));
     }
     let Some(mut record) = change.record(id(7), PartitionIndex(3)) else { return "none".to_owned() };
-    // In the recorded test data, a replica without an assigned directory has the directory id zero.
+    // In the recorded test data, a replica without an assigned directory has the directory id zero, so convert
+    // `UNASSIGNED_DIR` to zero before comparing.
     let unassigned = record.directories.iter_mut().flatten().filter(|it| **it == Uuid::UNASSIGNED_DIR);
     unassigned.for_each(|it| *it = Uuid::ZERO);
     let bytes = Record::from(record).encode(MetadataVersion(line.number("mv") as i16)).unwrap();

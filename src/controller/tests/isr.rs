@@ -13,7 +13,7 @@ fn an_isr_shrinks_and_grows() {
     script.text();
     let first = new_isr(&script, &[1]);
     alter_isr(&mut script, 1, first.clone());
-    alter_isr(&mut script, 1, first); // An old partition epoch.
+    alter_isr(&mut script, 1, first); // Repeat the request, whose partition epoch is now stale.
     for (broker, isr) in [(2, &[1, 2][..]), (1, &[2]), (1, &[1, 1]), (1, &[1, 3]), (1, &[1, 2])] {
         let wanted = new_isr(&script, isr);
         alter_isr(&mut script, broker, wanted);
@@ -111,7 +111,7 @@ fn invalid_isrs_are_rejected() {
         NewIsr { recovering: true, ..good.clone() },
         NewIsr { isr: vec![], ..good.clone() },
         new_isr(&script, &[1, 2, 3]), // Broker 3 is fenced.
-        good.clone(),                 // Nothing changes.
+        good.clone(),                 // Valid, but changes nothing.
     ];
     for case in cases {
         alter_isr(&mut script, 1, case);

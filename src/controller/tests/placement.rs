@@ -7,7 +7,7 @@ use model::{NodeId, PartitionIndex};
 use super::kit::*;
 use crate::*;
 
-/// Returns a cluster of brokers in these racks. Brokers whose rack is in capitals stay fenced.
+/// Returns a cluster of brokers in these racks. A broker stays fenced if its rack is given in upper case.
 fn racks(racks: &[(i32, &str)]) -> Script {
     let mut script = cluster(0);
     for (broker, rack) in racks {

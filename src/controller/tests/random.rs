@@ -251,7 +251,8 @@ fn run(script: &mut Script, model: &mut Model, event: Event) {
     script.shard.on_committed(script.shard.next_offset());
 }
 
-/// Stops the heartbeats of a broker without expiring its session. The other brokers keep sending heartbeats.
+/// Lets time pass without heartbeats from `broker`, but not enough for its session to expire. The other brokers keep
+/// sending heartbeats.
 fn go_silent(script: &mut Script, model: &mut Model, broker: i32) {
     for _ in 0..4 {
         script.now.0 += 2_000;
@@ -282,7 +283,7 @@ fn restore_all_brokers(script: &mut Script, model: &mut Model) {
             let image = script.shard.latest().clone();
             let Some((topic, it)) = find(&image, n, index) else { continue };
             if it.leader != NodeId::NONE {
-                // A recovering leader first reports that it has recovered.
+                // A recovering leader cannot expand its ISR, so in the first round only report that it has recovered.
                 let mask = if it.recovering && round == 0 { 0 } else { 0xfe };
                 run(script, model, isr_of(&image, (topic, index), it, mask));
             } else if it.is_reassigning() {

@@ -45,7 +45,7 @@ fn each_user_may_have_one_change_in_a_request() {
 }
 
 #[test]
-fn old_metadata_versions_have_no_credentials() {
+fn old_metadata_versions_do_not_support_scram() {
     let mut script = old_cluster(1, 10);
     alter(&mut script, &[], &[("alice", 1, 4_096)]);
     expect![[r#"

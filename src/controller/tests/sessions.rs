@@ -76,7 +76,7 @@ fn neither_a_clock_change_nor_a_suspended_controller_expires_sessions() {
 }
 
 #[test]
-fn a_new_active_controller_starts_full_sessions() {
+fn a_new_active_controller_restarts_the_session_timeouts() {
     let mut script = cluster(2);
     pass_seconds(&mut script, 8, &[]);
     script.shard.machine_mut().become_active();
@@ -264,7 +264,7 @@ fn a_restart_on_the_same_disk_does_not_wait_for_the_session_to_expire() {
     let killed = |script: &mut Script| {
         unreachable(script, 2, Evidence::Disconnected);
         unreachable(script, 2, Evidence::ConnectionRefused);
-        send_heartbeat(script, 2); // Sent before the process ended.
+        send_heartbeat(script, 2); // A late heartbeat, sent before the process ended.
     };
     let stopped = |script: &mut Script| {
         let stop = BrokerHeartbeat { want_shut_down: true, ..heartbeat(script, 2) };

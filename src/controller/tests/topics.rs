@@ -83,8 +83,8 @@ fn configs_are_changed() {
         ("delete", alter(2, "t1", &[("segment.ms", 1, None)])),
         ("min ISR", alter(2, "t1", &[("min.insync.replicas", 0, Some("1"))])),
         ("all brokers", alter(4, "", &[("log.cleaner.threads", 0, Some("2"))])),
-        ("a broker, twice", alter(4, "1", &[("log.cleaner.threads", 0, Some("3"))])),
-        ("a broker, twice", alter(4, "1", &[("log.cleaner.threads", 0, Some("3"))])),
+        ("one broker", alter(4, "1", &[("log.cleaner.threads", 0, Some("3"))])),
+        ("one broker, same value again", alter(4, "1", &[("log.cleaner.threads", 0, Some("3"))])),
         ("client metrics", alter(16, "m1", &[("interval.ms", 0, Some("1000"))])),
         ("group", alter(32, "g1", &[("consumer.session.timeout.ms", 0, Some("50000"))])),
     ] {
@@ -116,10 +116,10 @@ fn configs_are_changed() {
         > all brokers
         + ConfigRecord { resource_type: 4, name: "log.cleaner.threads", value: "2" }
         < Reply { to: Token(7), body: AlterConfigs([(ConfigResource { kind: ResourceType(4), name: "" }, Ok(()))]) }
-        > a broker, twice
+        > one broker
         + ConfigRecord { resource_type: 4, resource_name: "1", name: "log.cleaner.threads", value: "3" }
         < Reply { to: Token(7), body: AlterConfigs([(ConfigResource { kind: ResourceType(4), name: "1" }, Ok(()))]) }
-        > a broker, twice
+        > one broker, same value again
         + ConfigRecord { resource_type: 4, resource_name: "1", name: "log.cleaner.threads", value: "3" }
         < Reply { to: Token(7), body: AlterConfigs([(ConfigResource { kind: ResourceType(4), name: "1" }, Ok(()))]) }
         > client metrics
@@ -177,7 +177,7 @@ fn a_new_replica_has_no_assigned_directory_if_its_broker_has_several() {
 }
 
 #[test]
-fn the_configs_of_too_many_topics_are_not_validated() {
+fn altering_the_configs_of_too_many_topics_is_a_policy_violation() {
     let mut script = cluster(1);
     let topic = |n: u32| (metadata::ConfigResource::new(metadata::ResourceType::TOPIC, n.to_string()), Vec::new());
     let request = AlterConfigs { resources: (0..10_001).map(topic).collect(), validate_only: false };

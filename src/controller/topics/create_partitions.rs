@@ -56,7 +56,7 @@ fn new_partitions(
     }
     quota.take(image, additional)?;
     if additional > room {
-        // Too many records for one request. Kafka returns this error, without a message.
+        // The request needs too many metadata records. Reject the topic as Kafka does, without an error message.
         return Err(ApiError::code(ErrorCode::UnknownServerError));
     }
     let factor = topic.partitions.values().next().map_or(1, |partition| partition.replicas.len());

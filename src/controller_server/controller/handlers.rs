@@ -46,7 +46,7 @@ fn no_authorizer() -> ApiError {
     ApiError::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
 }
 
-/// Returns the error for a request whose event did not get the expected reply.
+/// Returns the error for a request that was submitted to the controller, but did not get the expected reply.
 fn submit_error(context: &Context, result: &Result<Reply, SubmitError>) -> ApiError {
     match result {
         Err(SubmitError::TooLarge) => controller::batch_too_large(),

@@ -37,7 +37,7 @@ impl net::Service for ControllerService {
             if !self.0.is_voter_session(connection.session()) {
                 return net::RequestOutcome::Close;
             }
-            // Raft messages are processed one at a time, in the order in which the other voter sent them.
+            // Await the response here, so that Raft messages are processed in the order in which the voter sent them.
             return match quorum.serve(&message).await {
                 Ok(response) => {
                     let frame = voter_rpc::encode_response(number, &response);

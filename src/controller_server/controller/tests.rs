@@ -170,7 +170,8 @@ async fn elect_leaders_v0_reports_errors_per_partition() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_envelope_fails_if_the_controller_resigns_during_its_request() {
     let voter = start().await;
-    // This node appears active, but every event fails with NOT_CONTROLLER.
+    // Simulate the resignation with a node that has no quorum: it appears active, but every event that it submits fails
+    // with NOT_CONTROLLER.
     let node = node_with(None, voter.quorum.watch(), voter.quorum.watch_status());
     let request = envelope(&context::<CreateTopicsRequest>("admin", 7), &create_topic()).unwrap();
     assert_eq!(call(&node, "admin", 0, request.clone()).await.error_code, ErrorCode::NotController.code());
@@ -185,7 +186,7 @@ async fn forwarding_is_not_retried_after_a_permanent_error() {
     let node = node_with(None, voter.quorum.watch(), watched.clone());
     let channel = Controllers::new(BROKER, node, (voter.quorum.watch(), watched), TEST_TIMEOUT);
     channel.set_published(Offset(i64::MAX));
-    // ElectLeaders v0 has no election type, so this request cannot be encoded for an Envelope.
+    // Cause a permanent error: ElectLeaders v0 has no election type, so this request cannot be encoded for an Envelope.
     let request = ElectLeadersRequest::default().with_election_type(1);
     let client = context::<ElectLeadersRequest>("admin", 0);
     assert!(timeout(Duration::from_secs(1), channel.forward(&client, request)).await.is_ok());

@@ -63,7 +63,7 @@ impl Addresses {
         &self.raft_metrics
     }
 
-    /// Addresses of the controllers to ask which one is active.
+    /// Returns the addresses to contact when looking for the active controller.
     pub fn bootstrap(&self) -> &[(String, u16)] {
         &self.bootstrap
     }

@@ -82,14 +82,14 @@ impl MetadataFetcher {
                 }
             };
             let limit = self.request_timeout + Duration::from_millis(MAX_WAIT_MS.unsigned_abs().into());
-            // The timeout is an idle timeout: a large response may take longer, as long as bytes keep arriving.
+            // Use an idle timeout, so that a large response may take longer than `limit` if bytes keep arriving.
             let response = connection.call_with_idle_timeout(request, limit).await?;
             self.state.lock().connection = Some((target.clone(), connection));
             Ok(response)
         };
         let response: io::Result<R::Response> = response.await;
         response.map_err(|error| {
-            // The next request goes to another controller.
+            // Forget the leader, so that the next request goes to the next configured controller.
             self.state.lock().leader = None;
             io::Error::new(error.kind(), format!("{}:{}: {error}", target.0, target.1))
         })

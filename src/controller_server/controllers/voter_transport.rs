@@ -69,7 +69,8 @@ impl Transport for VoterTransport {
         let sent = voter_channel.enqueue(message);
         Box::pin(async move {
             let (connection, received) = sent?;
-            // If the caller times out, later messages use a new connection. Messages in flight stay on the old one.
+            // If the caller times out, the guard retires the connection, so that later messages use a new one. Messages
+            // in flight stay on the old one.
             let mut guard = RetireOnTimeout { voter_channel, connection: Some(connection) };
             let response = received.await;
             guard.connection = None;
@@ -139,7 +140,7 @@ async fn run_connection(listener: Arc<Listener>, mut messages: mpsc::Receiver<Pe
         failed.push(pending.response);
     }
     for response in failed {
-        // The caller may have timed out.
+        // Ignore a failed send: the caller may have timed out and dropped the receiver.
         let _ = response.send(Err(io::Error::new(error.kind(), error.to_string())));
     }
 }

@@ -16,7 +16,7 @@ use wire::client::PeerVersions;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Limit in bytes for what is read from one connection. An ApiVersions response is smaller than a kilobyte.
 const MAX_BYTES: usize = 16 << 10;
-/// Security protocols whose listeners respond to ApiVersions at once: PLAINTEXT and SASL_PLAINTEXT.
+/// Security protocols whose listeners respond to ApiVersions without a TLS handshake: PLAINTEXT and SASL_PLAINTEXT.
 const UNENCRYPTED: [i16; 2] = [SecurityProtocol::Plaintext.id(), SecurityProtocol::SaslPlaintext.id()];
 const CLIENT_ID: &str = "controller-liveness-monitor";
 
@@ -115,7 +115,8 @@ impl Connection {
             self.requests.send(&PeerVersions::request(0, CLIENT_ID).map_err(io::Error::other)?).await?;
         }
         let mut received = 0;
-        // `readable` may wake spuriously, but the loop does not spin: it reads until the socket would block.
+        // `readable` may wake spuriously, so ignore `WouldBlock`. The loop does not spin: after that error, `readable`
+        // waits again.
         loop {
             self.read.readable().await?;
             let mut buffer = [0; 1024];

@@ -93,7 +93,8 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                     tokio::select! {
                         biased;
                         end = &mut ended => break end,
-                        // Connected, but no response: the broker may have restarted before any connection was refused.
+                        // Report a broker that accepts the new connection but does not respond. It may have restarted
+                        // so quickly that no connection was refused.
                         () = host::task::sleep(RESPONSE_TIMEOUT), if is_new && is_silent() => {
                             if is_silent() {
                                 report(Evidence::Disconnected).await;
@@ -138,7 +139,7 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                 // Report the disconnect again before the refusal: a heartbeat that was in flight may have cleared the
                 // earlier evidence.
                 if history.refused_since {
-                    // The dead process may also have been the quorum's leader. If so, this starts an election sooner.
+                    // Tell the quorum too: if the dead process was its leader, an election then starts sooner.
                     quorum.suspect(broker.broker_id);
                     report(Evidence::Disconnected).await;
                 }

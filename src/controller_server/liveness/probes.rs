@@ -1,4 +1,4 @@
-//! One probe for every registered, unfenced broker except this node's own.
+//! Runs one liveness probe for every registered, unfenced broker except this node's own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl Probes {
         Self { quorum, node_id, by_broker: BTreeMap::new() }
     }
 
-    /// Keeps one probe for each unfenced broker in the metadata. Returns when the quorum has ended.
+    /// Keeps one probe for each unfenced broker in the metadata. Returns when the quorum has shut down.
     pub async fn run(&mut self) {
         let mut images = self.quorum.watch();
         loop {
@@ -59,7 +59,7 @@ impl Probes {
     pub async fn stop(&mut self) {
         for mut probe in std::mem::take(&mut self.by_broker).into_values() {
             probe.task.abort();
-            // The error says only that the task was cancelled.
+            // Wait for the task to end. Ignore the error, which says only that the task was cancelled.
             let _ = (&mut probe.task).await;
         }
     }

@@ -71,7 +71,7 @@ async fn a_stopped_monitor_fences_no_broker() {
     broker_socket.kill().await;
     assert!(!controller.is_fenced(BROKER));
     let end = controller.quorum.status().end;
-    // Waits for the full time: the assertion is that no metadata change arrives.
+    // Wait longer than the session timeout, and check that the metadata does not change.
     let mut images = controller.quorum.watch();
     images.mark_unchanged();
     assert!(timeout(Duration::from_secs(2), images.changed()).await.is_err());
@@ -156,7 +156,7 @@ async fn a_new_active_controller_fences_a_dead_broker_whose_next_incarnation_lis
     broker_socket.until_seen(|observed| observed.ended == 1).await;
     let end_point = broker_socket.end_point();
     broker_socket.kill().await;
-    // This also waits long enough for each of the other controllers to have a connection refused.
+    // This wait also gives each standby controller time to find that the broker refuses connections.
     assert!(
         !first.is_fenced_within(Duration::from_millis(400), BROKER).await,
         "standby controllers should not fence brokers"

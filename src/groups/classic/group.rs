@@ -1,4 +1,4 @@
-//! The soft state of a classic group: its members, and how they are added and removed.
+//! The soft (in-memory) state of a classic group: its members, and how they are added and removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,7 +159,7 @@ impl ClassicGroup {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or_default().max(0)
     }
 
-    /// Returns an error unless `member` is a member and owns its instance id (`ClassicGroup.validateMember`).
+    /// Returns an error unless `member` is in the group and owns `instance`, if given (`ClassicGroup.validateMember`).
     pub(crate) fn check_member(&self, member: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance {
             match self.static_members.get(instance) {

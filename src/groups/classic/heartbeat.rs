@@ -1,4 +1,4 @@
-//! Heartbeat, and the removal of members that send no heartbeat within their `session.timeout.ms`.
+//! Heartbeats in classic groups, and the removal of members that send no heartbeat within their `session.timeout.ms`.
 
 use model::{ErrorCode, Timestamp};
 

@@ -9,7 +9,7 @@ use crate::history::{event, with_reason, with_topics};
 use crate::timers::Timer;
 use crate::{Decision, Group, GroupId, Groups, JoinGroup, JoinGroupResult, MemberId, Response, State, Token};
 
-/// The maximum length of a string in a record, in bytes.
+/// The maximum length of a string in a `__consumer_offsets` record, in bytes.
 const MAX_STRING_LEN: usize = i16::MAX as usize;
 
 impl Groups {
@@ -48,7 +48,7 @@ impl Groups {
                     return;
                 }
                 other => {
-                    // An empty consumer group becomes a classic group.
+                    // Create the classic group. If an empty consumer group has the same id, delete that group first.
                     if let Some(Group::Consumer(group)) = other {
                         group.tombstones(&id, &mut tombstones);
                     }
@@ -97,7 +97,7 @@ impl ClassicGroup {
             self.join_new(ctx, to, request);
         } else if self.pending_join.contains(request.member.as_str()) {
             if request.instance.is_some() {
-                // Pending member ids are never given to static members. Kafka has no error code for this case.
+                // Reject the join: static members never get a pending member id. Kafka has no specific error for this.
                 ctx.respond(to, Response::JoinGroup(JoinGroupResult::failed(ErrorCode::UnknownServerError, "")));
                 return;
             }
@@ -145,7 +145,8 @@ impl ClassicGroup {
         }
         ctx.set_timer(&self.id, Timer::Session(id.clone()), NEW_MEMBER_JOIN_TIMEOUT_MS);
         let topics = self.topics_in(&request.protocols);
-        // Omit a reason that only repeats the new member id. Java clients send one in their second join (KIP-394).
+        // Record the join in the group's history. Omit the client's reason if it only repeats the new member id, as in
+        // the second join of a Java client (KIP-394).
         let reason = request.reason.as_deref().filter(|reason| !reason.contains(&*id));
         let names = [&id, request.client_id.as_str(), &request.client_host];
         let joined = event(names, &with_reason("joined", reason));

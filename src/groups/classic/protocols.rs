@@ -8,7 +8,7 @@ use super::{ClassicGroup, GroupState, Member};
 use crate::Protocol;
 use crate::protocol::ConsumerProtocolSubscription;
 
-/// The largest subscription that is decoded for the history of a group, in bytes.
+/// The largest subscription, in bytes, that is decoded to show its topics in the group's rebalance history.
 const MAX_DECODED_BYTES: usize = 64 << 10;
 
 impl ClassicGroup {
@@ -25,7 +25,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Returns true if a member with these protocols could join: at least one must be supported by all members
+    /// Returns true if a member with these protocols could join: one of the protocols must be common to all members
     /// (`ClassicGroup.supportsProtocols`).
     pub(super) fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
         if self.state == GroupState::Empty {

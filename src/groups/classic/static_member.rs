@@ -76,7 +76,8 @@ impl ClassicGroup {
         changed.select_protocol()
     }
 
-    /// Changes the id of a static member. Requests parked under the old one fail with FENCED_INSTANCE_ID.
+    /// Changes the id of a static member. Pending JoinGroup and SyncGroup requests with the old id fail with
+    /// FENCED_INSTANCE_ID.
     fn change_member_id(&mut self, ctx: &mut GroupContext<'_>, old: &MemberId, new: &MemberId) {
         let Some((at, _, mut member)) = self.members.shift_remove_full(old) else { return };
         if let Some(token) = self.take_join(&mut member) {

@@ -1,4 +1,5 @@
-//! SyncGroup: the group leader sends the assignment, and each member receives its part once the record is committed.
+//! SyncGroup: the group leader sends the assignment, and each member receives its part once the group's metadata record
+//! is committed.
 
 use std::collections::BTreeMap;
 
@@ -31,13 +32,13 @@ impl Groups {
             return;
         }
         let id = request.group.clone();
-        // A group without soft state has no members.
+        // `with_classic` returns `None` if the group has no in-memory state, and hence no members: reject the request.
         if self.with_classic(now, &id, out, |group, ctx| group.sync(ctx, to, request)).is_none() {
             out.respond(to, fail(ErrorCode::UnknownMemberId));
         }
     }
 
-    /// Starts a new rebalance after the log rejected the record of a generation.
+    /// Starts a new rebalance after the log rejected the group metadata record with the assignment.
     pub(crate) fn on_assignment_rejected(&mut self, now: Timestamp, id: &str, out: &mut Decision) {
         self.with_classic(now, id, out, |group, ctx| group.restart_rebalance(ctx, ErrorCode::CoordinatorNotAvailable));
     }

@@ -52,7 +52,7 @@ pub struct Subscriber {
 pub type GroupAssignment = BTreeMap<Arc<str>, Arc<Partitions>>;
 
 impl Assignor {
-    /// Apache Kafka's assignors, in its order of preference.
+    /// Apache Kafka's assignors, in the default order of preference.
     pub const ALL: [Self; 2] = [Self::Uniform, Self::Range];
 
     /// The name in configurations and requests.

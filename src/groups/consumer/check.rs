@@ -1,4 +1,4 @@
-//! Validation of heartbeats, independent of the group (`throwIfConsumerGroupHeartbeatRequestIsInvalid`).
+//! Heartbeat validation that needs no group state (`throwIfConsumerGroupHeartbeatRequestIsInvalid`).
 
 use model::ErrorCode;
 

@@ -72,7 +72,7 @@ impl Groups {
         let id = request.group.as_str().into();
         self.start_session(now, &id, &member);
         // Only ConsumerGroupHeartbeat and JoinGroup compute a target assignment. If all members are classic, one of
-        // them has to rejoin to trigger the computation.
+        // them has to rejoin to trigger the computation, so ask this one.
         let needs_target = group.classic_members() == group.len() && self.is_target_due(wall, &request.group, group);
         let must_rejoin = needs_target
             || member.epoch < group.assignment_epoch

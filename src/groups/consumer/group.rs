@@ -16,7 +16,7 @@ use crate::{Map, MemberId, Record};
 pub struct ConsumerGroup {
     /// The group epoch, which is bumped by changes of members, subscriptions and topics.
     pub epoch: i32,
-    /// The hash of the subscribed topics at that epoch (KIP-1101).
+    /// The hash of the subscribed topics' metadata at the group epoch (KIP-1101).
     pub metadata_hash: i64,
     /// True if the group still has a partition metadata record, written by Kafka before 4.1, that needs a tombstone.
     pub has_partition_metadata: bool,

@@ -1,4 +1,4 @@
-//! The metadata hash of a group's subscribed topics (KIP-1101). The group epoch is bumped when it changes.
+//! The metadata hash of a group's subscribed topics (KIP-1101). The group epoch is bumped when the hash changes.
 //!
 //! Records contain the hash, so it must equal Apache Kafka's byte for byte: `Utils.computeTopicHash` and
 //! `Utils.computeGroupHash` over hash4j's XXH3-64, which writes numbers little-endian, and strings as UTF-16 followed

@@ -68,11 +68,12 @@ impl Groups {
         Self::explain_subscription(&before, (&member, &updated), None, &mut draft);
         let names_changed = updated.topics != member.topics;
         let regex = self.update_regex(out.wall, &before, (&member, &updated), &mut draft)?;
-        // A new regular expression bumps the epoch later, when its topics are known.
+        // A new regular expression counts as a change here only if it is already resolved to topics. Otherwise the
+        // epoch is bumped later, once it is resolved.
         self.refresh_group_epoch(&mut draft, names_changed || regex.resolved);
         // 2. Compute the target assignment, if there is none for this epoch.
         self.update_target(out.wall, &mut draft);
-        // 3. Take the member's next step towards its target.
+        // 3. Reconcile the member's assignment with its target assignment.
         let subscription_changed = names_changed || regex.changed;
         let updated = self.reconcile_member(now, &mut draft, updated, subscription_changed, request.owned.as_ref())?;
         self.start_session(now, &draft.id, &updated);
@@ -148,7 +149,8 @@ fn static_member(draft: &mut Draft, request: &ConsumerGroupHeartbeat, instance: 
         let member = draft.group.member(&request.member).map(|member| Member::clone(member));
         return Ok(member.unwrap_or_else(|| Member::new(request.member.as_str().into())));
     };
-    // The member rejoins with the same member id, after a lost join response or after being fenced (KAFKA-20985).
+    // Keep the existing member if it rejoins with the same member id. This happens after a lost join response, or after
+    // the member was fenced (KAFKA-20985).
     if old.classic.is_none() && old.epoch != STATIC_LEAVE && *old.id == *request.member {
         return Ok(Member::clone(&old));
     }

@@ -62,7 +62,7 @@ pub enum MemberState {
 }
 
 impl MemberState {
-    /// The state's number in records.
+    /// Returns the code that represents this state in records.
     pub fn code(self) -> i8 {
         match self {
             Self::Stable => 0,

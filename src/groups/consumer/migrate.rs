@@ -20,8 +20,8 @@ use crate::records::{ClassicMemberMetadata, ClassicProtocol, GroupMetadataKey};
 use crate::{Decision, GroupId, Groups, MemberId, Record};
 
 impl Groups {
-    /// Returns a draft of the consumer group that a classic group becomes. Soft state changes only when the draft is
-    /// written.
+    /// Returns a draft of the consumer group that a classic group becomes. The coordinator's in-memory state does not
+    /// change until the draft is written.
     pub(crate) fn upgrade(&mut self, id: &str) -> Result<Draft, ApiError> {
         let mut draft = Draft::of(id, None);
         let key = GroupMetadataKey { group: id.to_owned(), ..Default::default() };
@@ -63,7 +63,8 @@ impl Groups {
         group: &ClassicGroup,
         member: &crate::classic::Member,
     ) -> Result<(Member, Partitions), ApiError> {
-        // Before its first generation a group has no protocol. Kafka has no error code for that.
+        // Before its first generation a group has no protocol and cannot be converted. Kafka has no specific error code
+        // for that, so return UNKNOWN_SERVER_ERROR.
         let Some(protocol) = &group.protocol else { return Err(ApiError::code(ErrorCode::UnknownServerError)) };
         let cannot = |why| cannot_upgrade(&group.id, why);
         let malformed = || cannot("the embedded consumer protocol is malformed");

@@ -42,13 +42,13 @@ impl RegexRefresh {
 }
 
 impl Groups {
-    /// Creates a refresh of all regular expressions in the draft.
+    /// Creates a task that resolves all regular expressions that the members of `draft.group` subscribe to.
     pub(crate) fn regex_refresh(&self, draft: &Draft, visible_topics: VisibleTopics) -> RegexRefresh {
         let regexes = draft.group.regex_subscribers().keys().cloned().collect();
         RegexRefresh { group: draft.id.clone(), regexes, cluster: self.cluster.clone(), visible_topics }
     }
 
-    /// Requests the refresh, to be carried out once the decision is committed.
+    /// Requests the refresh, to be carried out once the records in `out` are committed.
     pub(crate) fn start_regex_refresh(&mut self, refresh: Option<RegexRefresh>, out: &mut Decision) {
         if let Some(refresh) = refresh {
             self.consumer.refreshing_regexes.insert(refresh.group.clone());

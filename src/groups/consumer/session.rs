@@ -108,7 +108,8 @@ impl Groups {
         config.unwrap_or(self.settings.consumer.session_timeout_ms)
     }
 
-    /// Starts the member timers that are not running yet. Called after a load and after a rejected append.
+    /// Starts the member timers that are not running yet. Called after the group is loaded, and after the log rejects
+    /// an append.
     pub(crate) fn load_consumer_group(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup) {
         let session = now.plus_ms(self.session_timeout_ms(id).into());
         for member in group.members() {

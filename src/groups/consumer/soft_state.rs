@@ -51,7 +51,7 @@ impl SoftState {
         self.checked_topics.insert(group.clone(), cluster.changes());
     }
 
-    /// Drops the soft state of a group that was deleted, downgraded or reverted.
+    /// Drops the soft state of a group that was deleted or downgraded, or whose changes were reverted.
     pub(crate) fn forget(&mut self, group: &str) {
         self.checked_topics.remove(group);
         self.refreshing_regexes.remove(group);

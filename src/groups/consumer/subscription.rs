@@ -68,7 +68,8 @@ impl Groups {
         }
         let subscribed = draft.group.regex_subscribers();
         let Some((_, last)) = before.resolved_regexes().next() else { return !subscribed.is_empty() };
-        // With clock skew, the last refresh can appear to be in the future. That must not delay this refresh.
+        // Skip the refresh if the last one was recent. If clock skew puts the last one in the future, `passed` is
+        // negative and the refresh counts as due.
         let passed = wall.ms_since(last.at);
         if (0..=REFRESH_AT_MOST_EVERY_MS).contains(&passed) {
             return false;
@@ -80,8 +81,8 @@ impl Groups {
         due && !subscribed.is_empty()
     }
 
-    /// Adds a member's join or changed subscription to the history. `old` and `before` are the member and the group
-    /// before the request. `given` is the reason that the client gave for joining (KIP-800).
+    /// Adds a member's join or changed subscription to the group's history. `old` and `before` are the member and the
+    /// group before the request. `given` is the reason that the client gave for joining (KIP-800).
     pub(crate) fn explain_subscription(
         before: &ConsumerGroup,
         (old, new): (&Member, &Member),

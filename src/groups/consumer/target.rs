@@ -17,8 +17,8 @@ impl Groups {
     /// `group.consumer.assignment.interval.ms` (KIP-1263), so that a burst of joins does not run the assignor once per
     /// member.
     ///
-    /// `wall` is stored as the assignment timestamp. The previous timestamp may come from another coordinator's clock,
-    /// and is ignored if it is in the future.
+    /// The wall-clock time `wall` is stored as the assignment timestamp. The previous timestamp may come from another
+    /// coordinator's clock, and is ignored if it is in the future.
     pub(crate) fn update_target(&self, wall: Timestamp, draft: &mut Draft) {
         let group = &draft.group;
         if !self.is_target_due(wall, &draft.id, group) {

@@ -43,7 +43,7 @@ impl Kit {
         kit
     }
 
-    /// Handles an event. Its records are committed at once, and its regular expressions resolved at once. Returns the
+    /// Handles an event, then immediately commits its records and resolves any pending regular expressions. Returns the
     /// responses; none if the log rejects the records.
     fn event(&mut self, event: Event) -> Vec<(Token, Response)> {
         let now = Clocks { steady: Timestamp(self.now), wall: Timestamp(self.now + self.wall) };
@@ -181,11 +181,11 @@ fn fencing_is_retried_after_a_rejected_append() {
 }
 
 #[test]
-fn a_target_with_a_future_timestamp_delays_no_member() {
+fn a_target_assignment_with_a_future_timestamp_does_not_delay_the_next_one() {
     let mut kit = Kit::new();
     kit.wall = 3_600_000;
     kit.beat(join("m1", &["a"])).unwrap();
-    kit.wall = 0; // The clock was set back, or another broker coordinates the group now.
+    kit.wall = 0; // Set the wall clock back, as when the group moves to a coordinator whose clock is behind.
     let second = kit.beat(join("m2", &["b"])).unwrap();
     assert_eq!(count(&second), 2);
 }

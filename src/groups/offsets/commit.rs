@@ -62,7 +62,7 @@ impl Groups {
             transactional: true,
             knows_epochs: true,
         };
-        // TxnOffsetCommit has no STALE_MEMBER_EPOCH, only ILLEGAL_GENERATION.
+        // TxnOffsetCommit cannot return STALE_MEMBER_EPOCH, so report that error as ILLEGAL_GENERATION.
         let stale = |error| if error == ErrorCode::StaleMemberEpoch { ErrorCode::IllegalGeneration } else { error };
         let validator =
             self.validate_commit(state, &request.group, &committer, ErrorCode::IllegalGeneration).map_err(stale)?;
@@ -99,7 +99,7 @@ impl Groups {
         }
     }
 
-    /// Validates each partition if a member of a consumer group commits with an older epoch.
+    /// Validates the commit for each partition. This is needed only if a consumer group member uses an older epoch.
     fn check_partitions(&self, validator: &CommitValidator, topics: &[CommitTopic]) -> Result<(), ErrorCode> {
         if *validator == CommitValidator::All {
             return Ok(());

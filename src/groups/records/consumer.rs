@@ -5,7 +5,7 @@ use model::{PartitionIndex, Timestamp, TopicId, TopicName};
 use wire::schema;
 
 schema! {
-    /// A consumer group.
+    /// The key of a consumer group's metadata.
     message ConsumerGroupMetadataKey key 3, versions 0-0 {
         group_id: String, 0-0;
     }
@@ -40,13 +40,13 @@ schema! {
         racks: Vec<String>, 0+;
     }
 
-    /// A member of a consumer group.
+    /// The key of a member's metadata.
     message ConsumerGroupMemberMetadataKey key 5, versions 0-0 {
         group_id: String, 0-0;
         member_id: String, 0-0;
     }
 
-    /// A member's client and subscription.
+    /// A member's client details and subscription.
     message ConsumerGroupMemberMetadataValue key 5, versions 0-0, flexible 0+ {
         instance_id: Option<String>, 0+;
         rack_id: Option<String>, 0+;
@@ -71,12 +71,12 @@ schema! {
         metadata: Bytes, 0+;
     }
 
-    /// A consumer group's target assignment.
+    /// The key of a consumer group's target assignment metadata.
     message ConsumerGroupTargetAssignmentMetadataKey key 6, versions 0-0 {
         group_id: String, 0-0;
     }
 
-    /// The epoch for which the target was computed, and when (KIP-1263).
+    /// The group epoch for which the target assignment was computed, and the time of that computation (KIP-1263).
     message ConsumerGroupTargetAssignmentMetadataValue key 6, versions 0-0, flexible 0+ {
         assignment_epoch: i32, 0+;
         assignment_timestamp: Timestamp, 0+, tag 0, ignorable true;

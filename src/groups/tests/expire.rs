@@ -121,7 +121,7 @@ fn an_old_client_sets_the_retention_of_its_offsets() {
 }
 
 #[test]
-fn an_empty_group_without_offsets_is_deleted_at_once() {
+fn an_empty_group_without_offsets_is_deleted_by_the_next_expiration_check() {
     let mut script = script();
     join(&mut script, 1, JoinGroup { requires_known_member: true, ..joining("a") });
     expire(&mut script);

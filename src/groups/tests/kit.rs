@@ -180,7 +180,7 @@ pub(super) fn commit(script: &mut Script, request: OffsetCommit) {
     send(script, 9, "commit", Request::OffsetCommit(request));
 }
 
-/// A fetch of all offsets of the group.
+/// An OffsetFetch request for all offsets of the group `g`.
 pub(super) fn fetching() -> OffsetFetch {
     OffsetFetch { group: "g".into(), member: None, member_epoch: -1, topics: None, require_stable: false }
 }

@@ -16,7 +16,7 @@ use crate::*;
 const GROUPS: [&str; 2] = ["g", "h"];
 const TOPICS: [&str; 2] = ["t", "u"];
 
-/// A random action. Numbers select the group and the client.
+/// A random action. `group`, `client` and `topic` are indexes.
 #[derive(Clone, Debug)]
 enum Action {
     Join {
@@ -74,7 +74,7 @@ enum Action {
     },
     /// The high watermark advances by this many records.
     Replicate(i64),
-    /// The leadership moves to another broker and back.
+    /// The coordinator moves to another broker and back.
     Move,
     /// The log rejects this many upcoming appends.
     Reject(u8),
@@ -140,7 +140,7 @@ struct World {
     wall: i64,
     /// The number of upcoming appends that the log rejects.
     rejects: u8,
-    /// The offset after the last record about the members of each group.
+    /// For each group, the offset after the last record that describes its members.
     members: BTreeMap<String, Offset>,
     committed: Offset,
     log: Vec<Record>,
@@ -227,7 +227,7 @@ impl World {
         self.tokens += 1;
         let to = Token(self.tokens);
         let sent_as = self.client(group, client).clone();
-        // Queries and rejected commits depend on no uncommitted record.
+        // Only membership requests must wait for the group's earlier records. Queries and rejected commits need not.
         let depends_on = match &request {
             Request::JoinGroup(JoinGroup { group, .. })
             | Request::SyncGroup(SyncGroup { group, .. })
@@ -260,7 +260,7 @@ impl World {
         }
     }
 
-    /// Forgets a deleted group. Another group of the same name starts with generation 0.
+    /// Forgets a deleted group. If it is recreated, it starts again at generation 0.
     fn forget(&mut self, group: usize) {
         self.generations.remove(&group);
         self.owners.retain(|(of, ..), _| *of != group);
@@ -325,7 +325,7 @@ impl World {
         self.on_responses(effects);
     }
 
-    /// Moves the leadership away and back. Uncommitted records are lost. Each pending request must be parked in the
+    /// Moves the coordinator away and back. Uncommitted records are lost. Each pending request must be parked in the
     /// shard or in a group, where it can be found and answered with an error.
     fn move_away_and_back(&mut self) {
         let over = self.shard.on_resigned();

@@ -107,7 +107,7 @@ fn read_schemas(libs: &str) -> BTreeMap<String, Value> {
     let out = Command::new("unzip").args(["-p"]).arg(jar).arg("common/message/*.json").output().unwrap();
     let plain: String = String::from_utf8(out.stdout)
         .unwrap()
-        .replace("}//", "}\n//") // One file does not end with a line break.
+        .replace("}//", "}\n//") // Add the line break that one of the concatenated files lacks at its end.
         .lines()
         .filter(|line| !line.trim_start().starts_with("//"))
         .flat_map(|line| [line, "\n"])

@@ -14,7 +14,7 @@ fn pending(script: &mut Script, of: i64, topic: &str, offset: i64) {
     let OffsetCommit { group, member, instance, generation, topics, .. } = committing(topic, offset);
     let check = TransactionCheck::Ongoing;
     let request = TxnOffsetCommit { group, producer: producer(of), member, instance, generation, topics, check };
-    send(script, of as u64, "commit with a transaction", Request::TxnOffsetCommit(request));
+    send(script, of as u64, "commit in a transaction", Request::TxnOffsetCommit(request));
 }
 
 fn end(script: &mut Script, of: i64, commit: bool) {
@@ -39,10 +39,10 @@ fn an_offset_is_visible_once_its_transaction_is_committed() {
     end(&mut script, 1, true);
     fetch(&mut script, stable_fetch());
     expect![[r#"
-        > commit with a transaction
+        > commit in a transaction
         + ProducerIdAndEpoch { id: 1, epoch: 0 }: OffsetCommitKey { group: "g", topic: "t" } = OffsetCommitValue { offset: 5 }
         < Response { to: Token(1), body: TxnOffsetCommit(Ok([])) }
-        > commit with a transaction
+        > commit in a transaction
         + ProducerIdAndEpoch { id: 1, epoch: 0 }: OffsetCommitKey { group: "g", topic: "u" } = OffsetCommitValue { offset: 6 }
         < Response { to: Token(1), body: TxnOffsetCommit(Ok([])) }
         > fetch
@@ -84,7 +84,7 @@ fn offsets_of_an_aborted_transaction_are_dropped() {
 }
 
 #[test]
-fn the_later_commit_wins_regardless_of_when_the_transaction_ends() {
+fn the_later_offset_commit_wins_regardless_of_when_the_transaction_ends() {
     let mut script = script();
     pending(&mut script, 1, "t", 5);
     commit(&mut script, committing("t", 7));
@@ -141,20 +141,20 @@ fn transactions_of_non_members_may_commit_to_a_group_with_members() {
         request("other", "", 0),
         request("", "", -1),
     ] {
-        send(&mut script, 1, "commit with a transaction", Request::TxnOffsetCommit(request));
+        send(&mut script, 1, "commit in a transaction", Request::TxnOffsetCommit(request));
     }
     expect![[r#"
-        > commit with a transaction
+        > commit in a transaction
         < Response { to: Token(1), body: TxnOffsetCommit(Ok([])) }
-        > commit with a transaction
+        > commit in a transaction
         < Response { to: Token(1), body: TxnOffsetCommit(Err(ILLEGAL_GENERATION)) }
-        > commit with a transaction
+        > commit in a transaction
         < Response { to: Token(1), body: TxnOffsetCommit(Err(UNKNOWN_MEMBER_ID)) }
-        > commit with a transaction
+        > commit in a transaction
         < Response { to: Token(1), body: TxnOffsetCommit(Err(ILLEGAL_GENERATION)) }
-        > commit with a transaction
+        > commit in a transaction
         < Response { to: Token(1), body: TxnOffsetCommit(Err(ILLEGAL_GENERATION)) }
-        > commit with a transaction
+        > commit in a transaction
         < Response { to: Token(1), body: TxnOffsetCommit(Err(INVALID_GROUP_ID)) }
     "#]]
     .assert_eq(&transcript(&mut script));
@@ -189,7 +189,8 @@ fn a_new_coordinator_returns_offsets_loaded_from_above_the_high_watermark() {
     let mut next = take_over(&first, Settings::default());
     next.shard = next.shard.with_uncommitted(Offset(99), uncommitted);
     next.commit = false;
-    // Below the minimum ISR the loaded records stay uncommitted, but consumers must still be able to start.
+    // The fetch must not wait for the loaded records. They stay uncommitted while the ISR is below its minimum size,
+    // and consumers must still be able to start.
     fetch(&mut next, stable_fetch());
     assert!(next.text().contains("offset: 5"));
 }

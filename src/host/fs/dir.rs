@@ -12,7 +12,7 @@ use super::{Change, record, with_path};
 pub struct DirEntryInfo {
     /// The file name; bytes that are not UTF-8 are replaced, so use it only to recognise names.
     pub name: String,
-    /// Its path.
+    /// The path of the entry.
     pub path: PathBuf,
     /// True if it is a directory, after following a symbolic link.
     pub is_dir: bool,

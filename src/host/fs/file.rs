@@ -195,7 +195,7 @@ impl File {
         is_cached_at(position) && (len < 2 || is_cached_at(position + len - 1))
     }
 
-    /// Reads a range into the page cache, and blocks meanwhile; stops silently at an error.
+    /// Reads a range into the page cache, blocking until done. Stops silently at an error.
     pub fn load(&self, position: u64, len: u64) {
         let mut page = vec![0; 64 << 10];
         let mut at = position;

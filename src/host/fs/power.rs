@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use super::Change;
 use content::{Data, Dice, Node};
 
-/// The recorders of all tests in this process.
+/// The watched directories of all tests in this process.
 static DISKS: Mutex<Vec<Weak<Disk>>> = Mutex::new(Vec::new());
 
 /// The rule for which newly created file names survive a power cut.
@@ -37,7 +37,7 @@ pub enum Names {
     Posix,
 }
 
-/// A directory whose changes are recorded until this is dropped.
+/// A directory whose changes are recorded until this value is dropped.
 #[derive(Debug)]
 pub struct Disk {
     root: PathBuf,
@@ -47,7 +47,7 @@ pub struct Disk {
 #[derive(Debug, Default)]
 struct State {
     nodes: Vec<Node>,
-    /// Nodes of linked files by device and inode.
+    /// Indexes into `nodes` by device and inode number. Removed files have no entry.
     by_inode: BTreeMap<(u64, u64), usize>,
     /// The current names.
     names: Tree,
@@ -62,7 +62,8 @@ struct State {
     cut_at: Option<u64>,
 }
 
-/// Nodes by directory and name; node 0 is the root.
+/// Maps a parent directory and a name to a file or directory. The numbers are indexes into `State::nodes`; 0 is the
+/// root.
 type Tree = BTreeMap<(usize, String), usize>;
 
 #[derive(Debug)]
@@ -74,7 +75,7 @@ enum Entry {
     Truncate,
 }
 
-/// Records a change, if it lies below a recorded directory.
+/// Records a change, if it lies below a watched directory.
 pub(super) fn record(change: Change<'_>) {
     let disks: Vec<Arc<Disk>> = locked(&DISKS).iter().filter_map(Weak::upgrade).collect();
     for disk in disks {
@@ -239,7 +240,7 @@ impl State {
                 let node = self.nodes.get_mut(node)?;
                 let mut durable = self.durable;
                 for (journal, data) in std::mem::take(&mut node.since) {
-                    // A sync writes the journal up to the last change of the file's length.
+                    // A sync makes the journal durable up to the last change of the file's length.
                     match &data {
                         Data::Write(at, bytes) if at + bytes.len() > node.synced.len() => {
                             durable = durable.max(journal)

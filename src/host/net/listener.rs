@@ -15,8 +15,8 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds and listens. The IPv6 wildcard address accepts IPv4 connections too, as Java's does. Call it inside the
-    /// runtime. Errors name the address.
+    /// Binds and listens. The IPv6 wildcard address accepts IPv4 connections too, as Java's does. Must be called inside
+    /// the Tokio runtime. Errors name the address.
     pub fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
         let named = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
         let inner = Self::open(address, options).map_err(named)?;
@@ -28,7 +28,7 @@ impl Listener {
         if address.ip() == Ipv6Addr::UNSPECIFIED {
             socket.set_only_v6(false)?;
         }
-        // A restart must not wait for old connections in TIME_WAIT.
+        // Set SO_REUSEADDR, so that a restarted node can bind while its old connections are in TIME_WAIT.
         socket.set_reuse_address(true)?;
         // Set the receive buffer on the listener, for accepted sockets to inherit: after accept, the TCP window scale
         // is already negotiated.
@@ -45,7 +45,7 @@ impl Listener {
     /// listener: back off and retry.
     pub async fn accept(&self) -> io::Result<Stream> {
         let (stream, peer) = self.inner.accept().await?;
-        // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
+        // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses, so convert those back to IPv4.
         Stream::set_up(stream, canonical(peer), self.options)
     }
 

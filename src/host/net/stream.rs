@@ -15,7 +15,7 @@ use super::SocketOptions;
 use super::listener::canonical;
 use crate::fs::File;
 
-/// Maximum bytes of one `sendfile`, so that one connection does not block a thread of the runtime for long.
+/// Maximum bytes per `sendfile` call, so that one connection does not block a thread of the runtime for long.
 const MAX_SENDFILE: u64 = 512 << 10;
 
 /// A connected socket.
@@ -195,7 +195,7 @@ mod tests {
         let listener = Listener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), options).unwrap();
         let stream = Stream::connect(listener.local_addr().unwrap(), options).await.unwrap();
         let size = SockRef::from(&stream.inner).recv_buffer_size().unwrap();
-        // Linux doubles the requested size.
+        // Linux doubles the requested size, so accept up to twice as much.
         assert!((10_000..=20_000).contains(&size), "{size}");
     }
 
@@ -227,7 +227,7 @@ mod tests {
     #[tokio::test]
     async fn an_ipv4_client_of_a_dual_stack_socket_has_an_ipv4_address() {
         let options = SocketOptions::default();
-        // Nothing to test without IPv6.
+        // Skip the test if the machine has no IPv6.
         let Ok(listener) = Listener::bind("[::]:0".parse().unwrap(), options) else { return };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, listener.local_addr().unwrap().port()));
         let (client, server) = tokio::join!(Stream::connect(address, options), listener.accept());

@@ -15,7 +15,7 @@ use crate::{clock, random};
 const START: Timestamp = Timestamp(1_900_000_000_000);
 const WEEK_MS: i64 = 7 * 86_400_000;
 
-/// Returns the wall clock as every kind of task and thread reads it.
+/// Reads the wall clock from every kind of task and thread, and returns the labelled readings.
 async fn readings() -> Vec<(&'static str, Timestamp)> {
     let mut set = JoinSet::new();
     set.spawn(async { now() });
@@ -94,7 +94,8 @@ async fn a_changed_wall_clock_affects_one_node_and_no_deadlines() {
     assert_eq!(systems[1].run(async { (now(), steady()) }).await, (later, later));
 }
 
-/// A future may hold values whose destructors read the clock or start tasks.
+/// A future may hold values whose destructors read the clock or start tasks, so its node's `System` must still be in
+/// effect when the future is dropped.
 #[tokio::test]
 async fn a_future_is_dropped_on_the_system_of_its_node() {
     struct ReadOnDrop(mpsc::Sender<Timestamp>);
@@ -112,7 +113,7 @@ async fn a_future_is_dropped_on_the_system_of_its_node() {
         drop(aborted)
     }));
     let panicking = ReadOnDrop(send);
-    let panics = system.run(async move { panic!("planted, with {:p}", &panicking) });
+    let panics = system.run(async move { panic!("deliberate panic while holding {:p}", &panicking) });
     task::catch_future_panic(panics).await.unwrap_err();
     let times: Vec<_> = received.into_iter().collect();
     assert_eq!(times.len(), 3);

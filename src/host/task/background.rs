@@ -17,13 +17,14 @@ const MAX_THREADS: usize = 64;
 static POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     let mut builder = Builder::new_multi_thread();
     builder.worker_threads(1).max_blocking_threads(MAX_THREADS).thread_name("background");
-    // On Linux, this changes the calling thread only. If it fails, calls just have the normal priority.
+    // On Linux, `nice` affects only the calling thread, so each thread calls it. A failure is ignored: the thread keeps
+    // the normal priority.
     builder.on_thread_start(|| _ = rustix::process::nice(NICE)).build().ok()
 });
 
 /// Runs a CPU-heavy or blocking call and awaits its result. The call may start tasks on the caller's runtime. An error
 /// means that the call panicked.
-#[allow(clippy::disallowed_methods, reason = "the call inherits its system")]
+#[allow(clippy::disallowed_methods, reason = "`inherit_call` passes on the caller's clocks and random numbers")]
 pub async fn background<T, F>(call: F) -> Result<T, JoinError>
 where
     T: Send + 'static,

@@ -34,7 +34,7 @@ pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
         let polled = if IS_CPU_BOUND.get() {
             poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await
         } else {
-            // The semaphore is never closed.
+            // The result needs no check: `acquire` fails only on a closed semaphore, and this one is never closed.
             let _permit = PERMITS.acquire().await;
             poll_fn(|cx| Poll::Ready(compute(|| work.as_mut().poll(cx)))).await
         };
@@ -49,7 +49,7 @@ pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
 fn compute<T>(work: impl FnOnce() -> T) -> T {
     let work = || {
         IS_CPU_BOUND.set(true);
-        // Reset after a panic as well: the thread continues with other tasks.
+        // Use a guard to reset the flag even after a panic, because the thread goes on to run other tasks.
         let _reset = ResetOnDrop;
         work()
     };

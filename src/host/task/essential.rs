@@ -57,7 +57,7 @@ impl Essential {
         spawn(self.watch(name, future))
     }
 
-    /// Makes a future essential, for callers that start it themselves.
+    /// Wraps a future so that a panic in it is fatal. The caller must spawn or await the result.
     pub fn watch<F: Future<Output = ()>>(&self, name: &'static str, future: F) -> impl Future<Output = ()> + use<F> {
         let failure = self.0.clone();
         async move {
@@ -78,12 +78,12 @@ impl Essential {
 /// a panic.
 pub async fn restart_on_panic<F: Future<Output = ()>>(name: &'static str, make: impl Fn() -> F) {
     while let Err(panic) = catch_future_panic(make()).await {
-        tracing::error!(task = name, panic, "a task panicked and is restarted");
+        tracing::error!(task = name, panic, "a task panicked and will be restarted");
         sleep(RESTART_DELAY).await;
     }
 }
 
-/// Runs a future to completion. A panic becomes an error with its message.
+/// Runs a future to completion. If it panics, returns the panic message as an error.
 ///
 /// # Errors
 /// The future panicked; it is dropped.
@@ -96,7 +96,7 @@ pub async fn catch_future_panic<F: Future>(future: F) -> Result<F::Output, Strin
     .await
 }
 
-/// Calls `work`. A panic becomes an error with its message.
+/// Calls `work`. If it panics, returns the panic message as an error.
 ///
 /// # Errors
 /// The call panicked.
@@ -141,7 +141,7 @@ mod tests {
         let counted = runs.clone();
         restart_on_panic("test", move || {
             let run = counted.fetch_add(1, Ordering::Relaxed);
-            async move { assert!(run == 2, "planted") }
+            async move { assert!(run == 2, "deliberate panic in the first two runs") }
         })
         .await;
         assert_eq!(runs.load(Ordering::Relaxed), 3);

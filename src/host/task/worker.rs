@@ -15,7 +15,7 @@ pub struct Worker {
     _running: watch::Sender<()>,
 }
 
-/// The signal that a worker is to stop. All clones of it are signalled.
+/// Tells a worker to stop. All clones receive the signal.
 #[derive(Clone, Debug)]
 pub struct StopSignal(watch::Receiver<()>);
 
@@ -62,18 +62,18 @@ impl Worker {
     /// Cancels the task at its current await point, and returns when it has ended.
     pub async fn cancel(self) {
         self.task.abort();
-        // The error says only that the task was cancelled.
+        // Ignore the error, which only says that the task was cancelled.
         let _ = self.task.await;
     }
 }
 
 impl StopSignal {
-    /// Returns whether the worker is to stop.
+    /// Returns whether the worker has been asked to stop.
     pub fn is_set(&self) -> bool {
         self.0.has_changed().is_err()
     }
 
-    /// Waits until the worker is to stop.
+    /// Waits until the worker is asked to stop.
     pub async fn wait(&self) {
         let mut running = self.0.clone();
         while running.changed().await.is_ok() {}

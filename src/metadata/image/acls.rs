@@ -32,7 +32,7 @@ impl Acls {
         self.sorted.range((first, Uuid::ZERO)..).map(|((acl, _), ())| acl)
     }
 
-    /// Returns true if there is such an ACL.
+    /// Returns true if this exact ACL exists.
     pub fn contains(&self, acl: &Acl) -> bool {
         self.starting_at(acl.clone()).next() == Some(acl)
     }

@@ -241,7 +241,7 @@ fn unknown_and_malformed_records_are_rejected() {
         for at in 0..bytes.len() {
             let mut hostile = bytes.to_vec();
             hostile[at] ^= 0xff;
-            drop(Record::decode(&hostile.into())); // It may succeed or fail, but does not panic.
+            drop(Record::decode(&hostile.into())); // Ignore the result: only a panic fails the test.
         }
     }
 }

@@ -69,8 +69,8 @@ pub struct BatchBuilder {
     settings: BatchSettings,
     /// Records waiting to be compressed. Without compression: space for the header, followed by all records.
     records: Vec<u8>,
-    /// Writes the compressed records after space for the header; `None` without compression. An error is kept here
-    /// until `build` returns it.
+    /// Compresses records into a buffer that starts with space for the header; `None` without compression. An error is
+    /// kept here until `build` returns it.
     encoder: Option<Result<Encoder, BatchError>>,
     uncompressed_len: usize,
     count: i32,
@@ -215,7 +215,7 @@ impl BatchBuilder {
         put(&length.to_be_bytes());
         put(&settings.leader_epoch.0.to_be_bytes());
         put(&[2]);
-        put(&[0; 4]); // The CRC, computed over the bytes after it.
+        put(&[0; 4]); // A placeholder for the CRC, which `build` fills in.
         put(&attributes.to_be_bytes());
         put(&settings.last_offset_delta.unwrap_or(self.last_delta).to_be_bytes());
         put(&self.base_timestamp.0.to_be_bytes());

@@ -1,7 +1,7 @@
 //! Kafka's four compression codecs, in the framings that its Java client writes and reads.
 //!
-//! gzip (RFC 1952), snappy (the Java library's "xerial" blocks; raw blocks are read too), lz4 frames (independent 64
-//! KiB blocks), zstd frames.
+//! These are gzip (RFC 1952), snappy (the Java library's "xerial" blocks; raw blocks are read too), lz4 frames
+//! (independent 64 KiB blocks) and zstd frames.
 
 use std::io::{Read, Write};
 
@@ -140,7 +140,7 @@ fn has_wide_window(bytes: &[u8]) -> bool {
     if !single_segment {
         return rest.first().is_some_and(|window| u32::from(window >> 3) + 10 >= WINDOW_LOG && *window != 13 << 3);
     }
-    // The window is the whole content, whose size follows the dictionary id.
+    // In a single-segment frame the window is the whole content, so read the content size after the dictionary id.
     let id_len = [0, 1, 2, 4][usize::from(descriptor & 3)];
     let size_len = [1, 2, 4, 8][usize::from(descriptor >> 6)];
     let field = rest.get(id_len..id_len + size_len).unwrap_or_default();

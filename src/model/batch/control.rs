@@ -20,7 +20,7 @@ pub enum ControlRecordType {
 }
 
 impl ControlRecordType {
-    /// Returns the number in the record's key.
+    /// Returns the type's id, as stored in the key of a control record.
     pub fn id(self) -> i16 {
         match self {
             Self::Abort => 0,
@@ -34,7 +34,7 @@ impl ControlRecordType {
         }
     }
 
-    /// Returns the type with this number.
+    /// Returns the type with this id.
     pub fn from_id(id: i16) -> Self {
         match id {
             0 => Self::Abort,
@@ -80,11 +80,11 @@ impl<'a> ControlRecord<'a> {
 /// The end of a producer's transaction on a partition (`EndTransactionMarker`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndTransactionMarker {
-    /// True if the transaction is committed, not aborted.
+    /// True if the transaction was committed, false if it was aborted.
     pub commit: bool,
-    /// The epoch of the transaction coordinator that wrote it.
+    /// The epoch of the transaction coordinator that wrote the marker.
     pub coordinator_epoch: i32,
-    /// When it was written.
+    /// When the marker was written.
     pub timestamp: Timestamp,
 }
 

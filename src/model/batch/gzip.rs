@@ -25,7 +25,7 @@ impl Read for Reader<'_> {
                     self.member = GzDecoder::new(*self.member.get_ref());
                     self.is_first = false;
                 }
-                // Java ignores trailing bytes that are not a gzip member.
+                // Treat trailing bytes that are not a gzip member as the end of the stream, as Java does.
                 Err(_) if !self.is_first && self.member.header().is_none() => return Ok(0),
                 read => return read,
             }

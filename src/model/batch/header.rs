@@ -67,12 +67,12 @@ pub enum BatchError {
     /// The compressed bytes are damaged.
     #[error("the {0:?} bytes of the batch cannot be decompressed")]
     Decompress(Compression),
-    /// The codec failed, or does not support the level.
+    /// The codec failed, or does not support the compression level.
     #[error("the records cannot be compressed with {0:?}")]
     Compress(Compression),
 }
 
-/// A complete batch, borrowed: header and records, of exactly the length in the header.
+/// The borrowed bytes of exactly one complete batch: its header and its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch<'a>(&'a [u8]);
 
@@ -187,8 +187,8 @@ impl<'a> Batch<'a> {
         self.attributes() & 0x40 != 0
     }
 
-    /// Returns the time until which its tombstones and transaction markers are kept; `None` unless compaction has set
-    /// it (KIP-534).
+    /// Returns the time until which the batch's tombstones and transaction markers are kept; `None` unless compaction
+    /// has set a delete horizon (KIP-534).
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         self.has_delete_horizon().then(|| self.base_timestamp())
     }
@@ -250,7 +250,7 @@ impl<'a> Batch<'a> {
 fn length_of(bytes: &[u8]) -> Result<usize, BatchError> {
     let field: [u8; 4] = bytes.get(8..LOG_OVERHEAD).and_then(|b| b.try_into().ok()).ok_or(BatchError::Truncated)?;
     let length = i32::from_be_bytes(field);
-    // The smallest message of any format has 14 bytes after the length field (`LegacyRecord.RECORD_OVERHEAD_V0`).
+    // Reject a length below 14 bytes, that of the smallest message in any format (`LegacyRecord.RECORD_OVERHEAD_V0`).
     if length < 14 {
         return Err(BatchError::Length(length));
     }

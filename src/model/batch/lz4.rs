@@ -1,6 +1,6 @@
 //! Decompresses exactly the lz4 frames that Apache Kafka's decoder reads (`Lz4BlockInputStream`): a batch that Java
-//! consumers cannot read would block them forever. So blocks must be independent and the end mark must be present.
-//! Bytes after the end mark are ignored.
+//! consumers cannot read would stall them forever. So a frame's blocks must be independent and the end mark must be
+//! present. Bytes after the end mark are ignored.
 
 use std::hash::Hasher;
 use std::io::{self, Read};
@@ -60,7 +60,8 @@ impl Frame {
         let described = *rest;
         let flags = take(rest, 2)?;
         let (flags, size) = (flags.first().copied().unwrap_or(0), flags.last().copied().unwrap_or(0));
-        // Version 1, independent blocks, no reserved bit and no dictionary; a block size from 64 KiB to 4 MiB.
+        // Require version 1, independent blocks, no reserved bits, no dictionary, and a block size from 64 KiB to 4
+        // MiB.
         if flags & 0b1110_0011 != 0b0110_0000 || size & 0b1000_1111 != 0 || size >> 4 < 4 {
             return Err(invalid("an lz4 frame that Kafka's Java clients cannot read"));
         }
@@ -97,7 +98,7 @@ impl Frame {
         if is_stored {
             out.extend_from_slice(block);
         } else {
-            // A compressed byte expands to at most 255 bytes.
+            // A compressed byte expands to at most 255 bytes, so a small block needs only a small buffer.
             out.resize(self.block_max.min(length * 255 + 16), 0);
             let written = block::decompress_into(block, out).map_err(|_| invalid("a damaged lz4 block"))?;
             out.truncate(written);
@@ -168,7 +169,7 @@ mod tests {
         }
         assert_eq!(read(&[&plain, b"behind the end".as_slice()].concat()).as_deref(), Ok(&text[..]));
         assert_eq!(read(&frame(info(), b"")).as_deref(), Ok(b"".as_slice()));
-        // Java rejects these, too.
+        // The following frames are rejected, as they are by Kafka's Java decoder.
         let linked = FrameInfo::new().block_mode(BlockMode::Linked).block_size(BlockSize::Max64KB);
         assert_eq!(read(&frame(linked, &text)), Err(io::ErrorKind::InvalidData));
         assert_eq!(read(&plain[..plain.len() - 4]), Err(io::ErrorKind::UnexpectedEof), "no end mark");

@@ -1,4 +1,4 @@
-//! The records of a batch, borrowed from its bytes or from the decompressed ones (`DefaultRecord`).
+//! The records of a batch, borrowed from the batch's bytes or from a decompressed copy (`DefaultRecord`).
 
 use std::borrow::Cow;
 
@@ -45,7 +45,7 @@ impl<'a> Headers<'a> {
         self.count
     }
 
-    /// Returns whether there are none.
+    /// Returns true if there are no headers.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
@@ -72,7 +72,7 @@ impl<'a> Record<'a> {
     /// Reads the record that fills `bytes`, without its length prefix.
     pub(super) fn read_inside(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let mut inside = Cursor { rest: bytes };
-        inside.u8()?; // Attributes, all unused so far.
+        inside.u8()?; // Skip the attributes byte, which Kafka does not use.
         let timestamp_delta = inside.varlong()?;
         let offset_delta = inside.varint()?;
         let body = inside.rest;
@@ -100,7 +100,7 @@ pub(super) fn header_count(announced: i32, left: usize) -> Result<usize, BatchEr
     }
 }
 
-/// The uncompressed records of a batch as bytes, with the record count from the header.
+/// The uncompressed records of a batch as bytes, with the record count from the batch header.
 #[derive(Clone, Debug)]
 pub struct Payload<'a> {
     count: i32,

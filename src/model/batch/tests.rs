@@ -24,7 +24,7 @@ fn text(bytes: &[u8]) -> Result<Vec<String>, BatchError> {
     payload.records().map(|record| record.map(line)).collect()
 }
 
-/// Returns all records of a batch without keys and values.
+/// Returns all records of a batch, omitting their keys and values.
 fn partial_records(bytes: &[u8]) -> Result<Vec<PartialRecord>, BatchError> {
     let mut partial_records = Vec::new();
     for_each_partial_record(&Batch::first(bytes)?, LIMIT, |record| partial_records.push(record))?;
@@ -48,8 +48,8 @@ fn batch_of(compression: Compression, values: &[&[u8]]) -> Vec<u8> {
 const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
-/// Returns a proptest configuration with this number of cases. Failures are not persisted, because the file would be
-/// created outside the crate.
+/// Returns a proptest configuration with this number of cases. Failures are not persisted, because proptest would
+/// create its regression file outside the crate.
 fn cases(cases: u32) -> proptest::test_runner::Config {
     proptest::test_runner::Config { cases, failure_persistence: None, ..Default::default() }
 }

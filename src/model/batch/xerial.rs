@@ -80,12 +80,12 @@ impl<'a> Reader<'a> {
             if self.raw {
                 return Ok(Some(std::mem::take(&mut self.rest)));
             }
-            // Concatenated streams repeat the header.
+            // Skip a repeated header, which occurs where streams were concatenated.
             if self.rest.len() >= HEADER && self.rest.starts_with(&MAGIC) {
                 self.rest = &self.rest[HEADER..];
                 continue;
             }
-            // Java ignores trailing bytes that are too few for a length.
+            // Like snappy-java, ignore trailing bytes that are too few to hold a block length.
             let Some((length, rest)) = self.rest.split_first_chunk::<4>() else { return Ok(None) };
             let length = usize::try_from(i32::from_be_bytes(*length)).map_err(|_| io::ErrorKind::InvalidData)?;
             let (block, rest) = rest.split_at_checked(length).ok_or(io::ErrorKind::UnexpectedEof)?;

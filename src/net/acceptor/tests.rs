@@ -108,7 +108,8 @@ async fn silent_clients_cannot_keep_others_out() {
     let mut honest = server.client(&[HELLO]).await;
     send(&mut honest, b"hello").await;
     assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
-    // The fourth silent client has the last handshake slot for a second. The two queued behind it are then closed.
+    // Expect a short delay: the fourth silent client holds the last handshake slot for a second. The two silent clients
+    // queued behind it are then closed.
     assert!((1_000..3_000).contains(&start.elapsed_ms()), "{}", start.elapsed_ms());
 }
 
@@ -160,7 +161,7 @@ async fn file_chunks_arrive_unchanged_where_files_cannot_be_sent_directly() {
     let mut client = server.client(&[HELLO]).await;
     send(&mut client, b"").await;
     assert!(receive(&mut client, 100).await == expected[..100]);
-    // Other clients are served while this client leaves the rest of its response unread.
+    // Leave the rest of the response unread, and check that another client is still served.
     let mut other = server.client(&[HELLO]).await;
     send(&mut other, &content[..200_000]).await;
     assert!(receive(&mut other, 200_004).await[4..] == content[..200_000]);

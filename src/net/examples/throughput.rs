@@ -1,4 +1,4 @@
-//! Measures the read path over loopback: `cargo run --release -p net --example throughput`.
+//! Measures how fast requests are read over loopback: `cargo run --release -p net --example throughput`.
 
 #![allow(clippy::print_stdout, reason = "an example prints its results")]
 

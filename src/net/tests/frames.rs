@@ -48,7 +48,7 @@ async fn frames_with_sizes_around_buffer_boundaries_arrive_complete() {
         };
         let (got, sent) = tokio::join!(reading, tokio::io::AsyncWriteExt::write_all(&mut write, &whole));
         sent.unwrap();
-        assert!(got == whole, "{size}");
+        assert!(got == whole, "a payload of {size} bytes should be echoed unchanged");
     }
     setup.until(|stats| stats.request_bytes == 0 && stats.response_bytes == 0).await;
 }
@@ -95,7 +95,7 @@ async fn a_last_response_is_sent_before_the_connection_closes() {
 }
 
 #[tokio::test]
-async fn a_connection_may_have_a_lower_size_limit() {
+async fn the_request_size_limit_can_be_lowered_per_connection() {
     let setup = serve(Limits::default());
     let mut client = setup.client().await;
     client.send(SHORT, &[5]).await;
@@ -122,7 +122,7 @@ fn a_client_that_never_stops_sending_gets_its_response() {
     });
     let mut response = [0; 9];
     let read = client.read_exact(&mut response);
-    // Do not wait for a thread that may never return.
+    // If the test fails, the worker thread may be stuck, so shut down without waiting for it.
     runtime.shutdown_background();
     read.unwrap();
     assert_eq!(response, *b"\0\0\0\x05elast");

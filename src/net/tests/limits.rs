@@ -106,7 +106,7 @@ async fn a_client_that_does_not_read_responses_is_disconnected_and_its_memory_re
         }
         let start = Instant::now();
         setup.until(|stats| stats.response_bytes > 600 << 10).await;
-        // The responses are far larger in total than the limit on unsent bytes.
+        // The client has asked for about 25 MiB of responses. Check that the server buffers only a small part of them.
         assert!(setup.server.stats().response_bytes < 2 << 20);
         let time_limit = Duration::from_secs(patience + 2);
         tokio::time::timeout(time_limit, async {
@@ -213,7 +213,8 @@ async fn clients_must_authenticate_in_time() {
     let mut honest = setup.client().await;
     for half_a_frame in [&[][..], &[0, 0]] {
         let mut client = setup.client().await;
-        // A size limit on the next request marks the connection as not yet authenticated.
+        // Make the test service limit the size of the next request. The server treats a connection with such a limit as
+        // not yet authenticated.
         client.send(SHORT, &[9]).await;
         client.raw(half_a_frame).await;
         assert_eq!(client.response().await, None);

@@ -36,10 +36,10 @@ async fn requests_are_read_again_after_the_throttle_time() {
 }
 
 #[tokio::test]
-async fn earlier_requests_are_answered_while_muted() {
+async fn requests_already_read_are_answered_while_muted() {
     let setup = serve(Limits::default());
     let mut client = setup.client().await;
-    // A single write, so that the server has read all three requests by the time it mutes the connection.
+    // Send two requests and part of a third in one write, so that the server reads them before it mutes the connection.
     let requests = [request(THROTTLE, &[LONG]), request(LATER, &[1]), request(ECHO, b"a")[..6].to_vec()];
     client.raw(&requests.concat()).await;
     assert!(client.response().await.is_some());

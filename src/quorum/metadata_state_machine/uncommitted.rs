@@ -18,7 +18,7 @@ pub(crate) enum InvalidBatches {
     /// The offsets do not continue the log.
     #[error("records {from} to {to} do not continue a log that ends at {end}")]
     Offsets { from: Offset, to: Offset, end: Offset },
-    /// The epoch is lower than that of the log's end, or higher than the leader's.
+    /// The epoch is lower than the log's last epoch, or higher than the leader's.
     #[error("the batch for offset {at} has epoch {0}, expected {1} to {2}", found.0, least.0, most.0)]
     Epoch { at: Offset, found: LeaderEpoch, least: LeaderEpoch, most: LeaderEpoch },
 }
@@ -97,12 +97,12 @@ impl MetadataStateMachine {
         if truncation_point <= self.mark.position.end || truncation_point >= log_end {
             return Ok(truncation_point);
         }
-        // Truncate to the start of the batch.
+        // If the truncation point falls inside a batch, move it back to the start of that batch.
         let bytes = self.log.chunk(truncation_point, log_end)?;
         Ok(Batch::first(&bytes).map_or(truncation_point, |batch| batch.base_offset().min(truncation_point)))
     }
 
-    /// Truncates the log to `to`, which must not be below the applied records.
+    /// Truncates the log to `to`, which must not be below the end of the applied records.
     pub(crate) fn truncate_to(&mut self, to: Offset, now: Timestamp) -> Result<(), StateMachineError> {
         debug_assert!(to >= self.mark.position.end, "committed records should never be truncated");
         Ok(self.log.truncate(to, now)?)

@@ -82,7 +82,7 @@ impl Fetcher {
         loop {
             let source = self.source.clone();
             let mut request = std::pin::pin!(send(&*source, self.next(), self.wait.take(), self.limits()));
-            // A stop interrupts only the wait for a response, never a write to disk.
+            // Check for the stop signal only while waiting for a response, so that it never interrupts a write to disk.
             let response = loop {
                 tokio::select! {
                     biased;
@@ -163,7 +163,7 @@ impl Fetcher {
         if !fits || chunk.bytes.is_empty() || chunk.bytes.len() > self.snapshot_max_bytes {
             // Earlier chunks may be corrupt too, so the download starts over.
             return Err(ApplyError::BadResponse(format!(
-                "invalid chunk of {} bytes at {} of snapshot {} of {} bytes",
+                "invalid chunk of {} bytes at position {} of snapshot {} (total size {} bytes)",
                 chunk.bytes.len(),
                 incoming.download.received(),
                 incoming.id.file_name(),
@@ -216,7 +216,7 @@ impl Fetcher {
     }
 }
 
-/// Sends a request, after the backoff if the last one failed.
+/// Sends a request. If the previous request failed, waits for the backoff first.
 async fn send(
     source: &dyn MetadataSource,
     request: Request,

@@ -1,4 +1,5 @@
-//! Loads an observer's replica: the latest snapshot, which is committed, and the log after it.
+//! Opens an observer's replica of the metadata log. Only the latest snapshot is replayed, because the records after it
+//! are not known to be committed.
 
 use std::path::Path;
 

@@ -89,7 +89,7 @@ impl LogReplica {
             .map_err(|invalid| ApplyError::BadResponse(invalid.to_string()))?;
         let mut state_machine = self.state_machine.lock();
         state_machine.append_uncommitted(&whole)?;
-        // The fetch has checked that the log matches the leader's, so everything below the high watermark is committed.
+        // The leader found no divergence at the fetch position, so commit everything below its high watermark.
         let applied = state_machine.commit_upto(committed)?.then(|| state_machine.applied());
         drop(state_machine);
         if let Some(applied) = applied {
@@ -121,7 +121,7 @@ impl LogReplica {
         if id.end.0 < 0 || id.epoch.0 < 0 {
             return Err(ApplyError::BadResponse(format!("invalid snapshot id {id:?}")));
         }
-        // Epochs never decrease, so a snapshot that ends after the applied records cannot have a lower epoch.
+        // Treat a lower epoch as divergence too, even if the snapshot ends later: epochs never decrease in a log.
         if id.end <= applied.end || id.epoch < applied.epoch {
             return Err(ApplyError::Fatal(diverged(&state_machine, id.end)));
         }

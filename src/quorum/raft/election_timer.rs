@@ -41,7 +41,7 @@ impl ElectionTimer {
         let mut votes_until = clock::monotonic();
         let mut was_late = false;
         loop {
-            // The timer comes first, so that frequent wakeups do not postpone an election.
+            // Poll the timer first, so that frequent wakeups do not postpone an election.
             let is_time = tokio::select! {
                 biased;
                 () = task::sleep_until(next) => true,
@@ -49,7 +49,7 @@ impl ElectionTimer {
             };
             let now = clock::monotonic();
             // A late timer means that the process was paused or overloaded, so heartbeats may be waiting unread.
-            // Postpone the election once, to read them.
+            // Postpone the election once, so that those heartbeats can be read first.
             was_late = is_time && !was_late && now.ms_since(next) > election.heartbeat_ms();
             if was_late {
                 next = now.plus_ms(election.heartbeat_ms() * 2);
@@ -141,7 +141,7 @@ impl ElectionTimer {
     }
 
     /// Returns true if another candidate asked for a pre-vote at the same time and has a lower id. This voter then does
-    /// not stand, to avoid a split vote.
+    /// not become a candidate, to avoid a split vote.
     fn must_yield(&self) -> bool {
         let now = clock::monotonic();
         self.yields_to.lock().is_some_and(|(until, other)| until > now && other < self.peers.me)

@@ -1,4 +1,4 @@
-//! Encoding of log entries, in the journal and in messages.
+//! Encoding of Raft entries, for the journal (openraft's log on disk) and for messages between voters.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,9 +17,9 @@ use crate::codec::{Malformed, Reader, Writer};
 pub(crate) struct Proposal {
     /// The base offset of the first batch. The batches are applied only if the log ends at this offset.
     pub(crate) base: Offset,
-    /// The log end offset after them.
+    /// The log end offset after the batches are applied.
     pub(crate) end: Offset,
-    /// The leader epoch that they were written in.
+    /// The leader epoch in which the batches were written.
     pub(crate) epoch: LeaderEpoch,
     /// The batches.
     pub(crate) bytes: Bytes,
@@ -167,7 +167,7 @@ mod tests {
         assert_eq!(format!("{:?}", decode(&mut from).unwrap()), format!("{entry:?}"));
         assert!(from.0.is_empty());
         for cut in 0..out.0.len() {
-            assert!(decode(&mut Reader(&out.0[..cut])).is_err(), "cut at {cut}");
+            assert!(decode(&mut Reader(&out.0[..cut])).is_err(), "an entry cut to {cut} bytes should be rejected");
         }
     }
 

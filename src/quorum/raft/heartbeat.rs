@@ -1,7 +1,7 @@
 //! The leader's heartbeats. They use a connection of their own, so that large transfers do not delay them, and carry
 //! the commit index to voters that missed it.
 //!
-//! A heartbeat is an empty AppendEntries that openraft handles on both sides. So a leader whose disk hangs sends none,
+//! A heartbeat is an empty AppendEntries. Building one waits for openraft, so a leader whose disk hangs sends none,
 //! and the other voters elect a leader that can write.
 
 use std::sync::Arc;

@@ -30,7 +30,7 @@ pub(crate) struct StoredEntry {
 /// The Raft entries after the base, which is the last purged entry. Reads come from memory.
 pub(crate) struct Journal {
     files: Mutex<Files>,
-    /// Set if this is the only voter. With other voters even an entry without records must be on disk.
+    /// Set if this node is the only voter. Only then may the write of an entry without records be deferred.
     only_voter: AtomicBool,
     memory: RwLock<Memory>,
 }
@@ -56,7 +56,7 @@ impl Journal {
         let mut memory = Memory { base, ..Memory::default() };
         let first = base.0.map_or(0, |id| id.index + 1);
         for (expected, (index, entry)) in (first..).zip(found.split_off(&first)) {
-            // Entries that do not continue the base are older than an installed snapshot.
+            // Stop at a gap in the indexes: the entries after it were written before a snapshot was installed.
             if index != expected {
                 break;
             }

@@ -16,7 +16,8 @@ const TARGET_MS: (u64, u64) = (200, 600);
 /// Measurements of a link.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LinkStats {
-    /// The decaying maximum of the round-trip times of small messages; `None` before the first response.
+    /// The longest recent round-trip time of small messages such as heartbeats. It decays by an eighth with each
+    /// response. `None` before the first response.
     round_trip_ms: Option<u64>,
     message_bytes: usize,
 }
@@ -33,7 +34,7 @@ impl LinkStats {
         self.round_trip_ms.unwrap_or(0)
     }
 
-    /// Returns the timeout of a small message; `max_ms` before the first round trip.
+    /// Returns the timeout of a small message, such as a heartbeat; `max_ms` before the first round trip.
     pub(crate) fn timeout_ms(&self, max_ms: u64) -> u64 {
         self.round_trip_ms.map_or(max_ms, |ms| ms.saturating_mul(4).max(MIN_TIMEOUT_MS).min(max_ms))
     }

@@ -1,7 +1,8 @@
 //! A mark pairs the id of a Raft entry with the end of the metadata log after that entry (like `lastIncludedIndex` in
 //! Raft's snapshots).
 //!
-//! Entry indexes and record offsets differ. One mark is stored; the offsets of later entries follow from the journal.
+//! Marks are needed because entry indexes differ from record offsets. Normally only one mark is stored, and the offsets
+//! of later entries are computed from the journal, which holds the Raft entries.
 //! While a snapshot is being installed there are two marks. While the local log is waiting to be replaced by a leader's
 //! log, the mark describes the leader's log; see [`crate::foreign_log`].
 

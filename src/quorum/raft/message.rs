@@ -89,8 +89,8 @@ pub(crate) enum Message {
     EndQuorumEpochResponse,
     /// The entries do not continue the log that the receiver inherited from Apache Kafka: send the whole log instead.
     DivergingLog,
-    /// A part of a message that is too long for this link: it starts at byte `at` of `total`. The last part is answered
-    /// with the response to the whole message.
+    /// One part, starting at byte `at` of `total`, of a message too long to send in one piece. The last part is
+    /// answered with the response to the whole message.
     Part {
         vote: Vote,
         transfer: u64,
@@ -413,7 +413,7 @@ mod tests {
             for flip in [0x01, 0x80, 0xff] {
                 let mut bytes = good.to_vec();
                 bytes[at] ^= flip;
-                // Either rejected or decoded as another message, but no panic.
+                // Ignore the result: the corrupt bytes may still be a valid message. Only a panic fails the test.
                 let _ = Message::decode(&bytes);
             }
         }

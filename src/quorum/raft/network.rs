@@ -95,7 +95,7 @@ impl PeerClient {
             let install_ms = if done { (at + len as u64) / INSTALL_RATE } else { 0 };
             let sent_at = clock::monotonic();
             match peers.request(target, &message, peers.transfer_ms(len) + install_ms).await {
-                // The voter knows a newer leader, or has installed the snapshot.
+                // Stop sending if the voter knows a newer leader, or has installed the snapshot (`u64::MAX`).
                 Ok(Message::SnapshotResponse { vote: theirs, received }) if theirs > vote || received == u64::MAX => {
                     return Ok(theirs);
                 }
@@ -167,7 +167,7 @@ impl RaftNetwork<Types> for PeerClient {
     ) -> Result<AppendEntriesResponse<u64>, Rpc<openraft::error::Infallible>> {
         let (vote, sent_at) = (rpc.vote, clock::monotonic());
         let sent = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
-        // The voter counts as caught up if it acknowledges the log end as of the time of sending.
+        // Read the log end before sending: the voter counts as caught up if it acknowledges this position.
         let last = self.network.journal.last();
         let (peers, target, is_empty) = (&self.network.peers, self.target, rpc.entries.is_empty());
         let message = Message::Append(rpc);

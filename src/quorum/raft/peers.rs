@@ -54,7 +54,7 @@ struct LeaderContact {
 /// Replication state of a follower, on the leader (`LeaderState.ReplicaState`).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FollowerState {
-    /// Send time of the latest request that it responded to.
+    /// Send time of the latest request that the follower responded to.
     pub(crate) at: Instant,
     /// Wall-clock time of its latest response, for DescribeQuorum.
     pub(crate) fetched: Timestamp,
@@ -131,7 +131,7 @@ impl Peers {
         update(self.state.lock().links.entry(target).or_default());
     }
 
-    /// Returns the timeout of a small message.
+    /// Returns the timeout of a request that carries no log data, such as a heartbeat.
     pub(crate) fn timeout_ms(&self, target: NodeId) -> u64 {
         self.link(target).timeout_ms(self.election.request_timeout_ms)
     }
@@ -234,7 +234,7 @@ impl Peers {
             || self.others().filter(fresh).count() + 1 >= self.majority()
     }
 
-    /// Returns how long a leader may go without responses from a majority before it reports that it has lost contact.
+    /// Returns how long a leader may go without responses from a majority and still remain the active controller.
     pub(crate) fn majority_ms(&self) -> u64 {
         self.election.majority_ms(self.for_majority(|link| link.round_trip_ms()))
     }

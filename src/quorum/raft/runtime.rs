@@ -1,7 +1,7 @@
 //! openraft's async runtime: uses `host` for tasks, timers and random numbers, and disables message timeouts.
 //!
 //! openraft gives up on messages that get no response within the heartbeat interval, even large ones. [`super::Peers`]
-//! sets the timeout of each message by its size and link instead.
+//! instead chooses a timeout for each message, based on the message's size and the link that carries it.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ impl AsyncRuntime for Runtime {
     type TimeoutError = task::Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = task::Timeout<T>;
     type ThreadLocalRng = NodeRng;
-    // Channels need no runtime.
+    // Reuse Tokio's channels, which work without a Tokio runtime.
     type OneshotSender<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotSender<T>;
     type OneshotReceiver<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotReceiver<T>;
     type OneshotReceiverError = <TokioRuntime as AsyncRuntime>::OneshotReceiverError;

@@ -139,7 +139,8 @@ impl Server {
             return Err(MessageError::OtherNode);
         }
         let sender: NodeId = envelope.from;
-        // A different directory id means that the disk was wiped or replaced, and the votes on it are lost (KIP-853).
+        // Reject a voter whose directory id has changed: its disk was wiped or replaced, so its stored vote is lost
+        // (KIP-853).
         let same = |voter: &Voter| voter.directory_id == envelope.directory || voter.directory_id == DirectoryId::ZERO;
         let is_voter = match self.dynamic_voters.iter().find(|voter| voter.id == sender) {
             Some(voter) => same(voter),
@@ -148,7 +149,8 @@ impl Server {
         if is_voter { Ok(()) } else { Err(MessageError::NotAVoter) }
     }
 
-    /// Returns true if the local log is an unconfirmed one from Apache Kafka, and the entries do not continue it.
+    /// Returns true if the local log is unconfirmed (Apache Kafka wrote it, and its end may be uncommitted), and the
+    /// entries in the request do not continue it.
     fn diverges(&self, request: &AppendEntriesRequest<Types>) -> bool {
         let Some(base) = self.journal.base().0 else { return false };
         let is_foreign = |id: LogId| id.index <= base.index && id != base;
@@ -176,7 +178,7 @@ impl Server {
         Ok(Message::AppendResponse(self.raft.append_entries(request).await.map_err(|_| MessageError::Unavailable)?))
     }
 
-    /// Records a leader's message, if its term is not stale.
+    /// Records that a message from the leader has arrived, unless the message's term is stale.
     fn note_leader_message(&self, vote: &Vote) -> Option<LeaderMessageGuard<'_>> {
         let known = self.raft.server_metrics().borrow().vote.leader_id.term;
         let leader = vote.leader_id.voted_for.filter(|_| vote.committed && vote.leader_id.term >= known)?;
@@ -200,7 +202,8 @@ impl Server {
         if adopt && (mark.id == self.journal.base().0 || self.journal.has_entries_since(&vote)) {
             return Ok(Message::SnapshotResponse { vote, received: u64::MAX });
         }
-        // Already installed: the leader resends the last chunk if the response was late or lost.
+        // If the snapshot is already installed, report it as fully received. The leader resends the last chunk when the
+        // response was late or lost.
         if !adopt && at > 0 && self.state_machine.lock().mark().id >= mark.id {
             return Ok(Message::SnapshotResponse { vote, received: u64::MAX });
         }
@@ -218,7 +221,7 @@ impl Server {
         }
         let fresh = at == 0 || !incoming.as_ref().is_some_and(|one| *one.download.mark() == mark && one.vote == vote);
         if fresh {
-            // A chunk of an unknown snapshot starts a new download.
+            // A first chunk, or a chunk of an unknown snapshot, starts a new download.
             let dir = self.state_machine.lock().dir().to_owned();
             let download = SnapshotDownload::begin(&dir, mark.clone()).map_err(|error| self.receive_failed(&error))?;
             *incoming = Some(Incoming { vote, download });
@@ -236,7 +239,8 @@ impl Server {
             return self.adopt_log(vote, mark, Some(download)).await;
         }
         let state_machine = self.state_machine.clone();
-        // Write the mark first, then give the downloaded snapshot its final name.
+        // Persist the snapshot's mark (its Raft log id and position) first, then give the downloaded file its final
+        // name.
         let whole =
             host::task::blocking(move || download.finish(&state_machine, metadata_state_machine::note_incoming)).await;
         let whole = whole.map_err(io::Error::other).and_then(|result| result);

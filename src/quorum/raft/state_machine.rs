@@ -116,7 +116,8 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<MetadataSnapshot>, Failed> {
-        // Unused: snapshots are assembled before openraft sees them. Any snapshot will do.
+        // Never called, because snapshots are assembled before openraft sees them. Return a snapshot of the current
+        // state just to satisfy the trait.
         let this = self.clone();
         self.blocking(move |_| Ok(Box::new(this.state_machine.lock().take_snapshot()))).await
     }

@@ -63,8 +63,8 @@ impl Store {
         &self.journal
     }
 
-    /// Writes the leader to `quorum-state`, for Apache Kafka and for operators. Correctness does not depend on it:
-    /// after a restart a leader must be elected again.
+    /// Writes the leader to `quorum-state`, for Apache Kafka and for operators. Correctness does not depend on this
+    /// write: after a restart a leader must be elected again.
     pub(crate) fn write_leader(&self) -> io::Result<()> {
         let mut votes = self.votes.lock();
         let Some(vote) = votes.latest else { return Ok(()) };
@@ -82,7 +82,8 @@ impl Store {
     }
 
     fn purge_upto(&self, upto: LogId) -> io::Result<()> {
-        // Incoming snapshots write their mark under the same lock.
+        // Hold the state machine's lock while rewriting the `Marks` file, because receiving a snapshot also updates
+        // that file under this lock.
         let state_machine = self.state_machine.lock();
         let marks = Marks::read(&self.dir)?.unwrap_or_default();
         let still_incoming = marks.incoming.clone().filter(|mark| mark.id > Some(upto));

@@ -1,4 +1,5 @@
-//! Runs openraft's storage test suite, and tests the journal's recovery from truncated and damaged files.
+//! Runs openraft's storage test suite, and tests how the journal (Raft's log) recovers from truncated and damaged
+//! files.
 
 use std::sync::Arc;
 
@@ -90,14 +91,14 @@ fn files(dir: &std::path::Path) -> Vec<(String, Vec<u8>)> {
 }
 
 #[test]
-fn an_entry_with_another_base_offset_or_epoch_is_skipped() {
+fn an_entry_with_the_wrong_base_offset_or_epoch_is_skipped() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open(dir.path()).unwrap();
     let all = vec![
         blank(1, 0),
         records(1, 1, 0, 2),
         records(1, 2, 2, 1),
-        // Written by an earlier leader, or for another log end: skipped.
+        // The next two entries are skipped: one has a stale leader epoch, the other does not start at the log end.
         Entry { log_id: log_id(2, 3), ..records(1, 3, 3, 1) },
         records(2, 4, 2, 1),
         records(2, 5, 3, 4),

@@ -1,4 +1,4 @@
-//! Transfer of entries to another voter. An entry may be too large for a slow link, so a long message is sent in parts.
+//! Sends Raft log entries to another voter. A large message could time out on a slow link, so it is sent in parts.
 //! If a part is lost or the connection breaks, only the unacknowledged part is sent again.
 
 use std::io;
@@ -73,7 +73,7 @@ pub(super) struct PartialMessage {
 pub(super) enum PartOutcome<'a> {
     /// The message is incomplete; this many bytes have been received.
     Received(u64),
-    /// The message is complete. The response must be passed to the guard.
+    /// The message is complete. The response must be passed to [`PendingResponse::respond`].
     Complete(Bytes, PendingResponse<'a>),
     /// The part is a retry of a completed message; this is the cached response.
     Repeated(Bytes),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn repeated_late_and_foreign_parts_are_handled() {
+    async fn repeated_out_of_order_and_oversized_parts_are_ignored() {
         let reassembly = Reassembly::default();
         assert_eq!(add(&reassembly, 1, 0, b"abc").await, Ok(3));
         assert_eq!(add(&reassembly, 1, 0, b"abc").await, Ok(3), "a repeated part should be ignored");

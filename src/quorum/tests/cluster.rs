@@ -92,7 +92,7 @@ async fn records_have_the_time_of_the_leader_that_wrote_them() {
             seen.insert(*leader);
         }
     }
-    assert!(seen.len() > 1, "{seen:?}");
+    assert!(seen.len() > 1, "several leaders should have written records: {seen:?}");
 }
 
 /// Both surviving voters are notified of the leader's death simultaneously and repeatedly.
@@ -135,7 +135,7 @@ async fn a_leader_transfers_the_leadership_before_it_stops() {
     cluster.stop(node).await;
     let next = cluster.leader_among(&other_than(node)).await;
     let took = begun.elapsed_ms();
-    assert!(took < 500, "{took} ms");
+    assert!(took < 500, "the leadership transfer took {took} ms");
     create(&next, "two").await.unwrap();
     cluster.start(node).await;
     cluster.all_reach(next.status().end).await;
@@ -228,7 +228,7 @@ async fn the_quorum_recovers_after_two_of_three_voters_restart() {
         cluster.start(other).await;
     }
     let leader = cluster.leader().await;
-    // The failed attempt may have been committed after all. Either way, the topic exists once after this retry.
+    // Retry and ignore the result: the failed attempt may have been committed after all. Either way, the topic exists.
     let _ = create(&leader, "maybe").await;
     create(&leader, "after").await.unwrap();
     cluster.all_reach(leader.status().end).await;
@@ -274,7 +274,7 @@ async fn a_voter_that_lags_too_far_gets_a_snapshot() {
     for topic in 0..60 {
         create(&leader, &format!("t{topic}")).await.unwrap();
     }
-    // Purge the journal, as happens when it has grown.
+    // Purge the leader's journal (openraft's log), so that the killed voter can only catch up from a snapshot.
     let running = leader.parts.running();
     let raft = &running.raft;
     let last = running.store.journal().last().unwrap().index;
@@ -325,7 +325,7 @@ async fn observers_fetch_batches_and_diverging_epochs() {
     let epoch = leader.status().epoch;
     let at_end = leader.fetch(leader.status().end, epoch, 1 << 20).unwrap();
     assert_eq!(at_end.fetched, Fetched::Batches(Bytes::new()));
-    // A reader with a higher end offset in this epoch, and one with an unknown epoch.
+    // An observer gets a diverging epoch if it fetches beyond the leader's log end, or with an unknown epoch.
     let ahead = leader.fetch(leader.status().end.plus(5), epoch, 100).unwrap();
     assert_eq!(ahead.fetched, Fetched::Diverging { epoch, end: leader.status().end });
     let unknown = leader.fetch(Offset(3), LeaderEpoch(epoch.0 + 7), 100).unwrap();
@@ -354,7 +354,7 @@ async fn messages_from_non_voters_are_rejected() {
     assert_eq!(leader.serve(&request(misdirected)).await.unwrap_err(), MessageError::OtherNode);
     assert!(matches!(leader.serve(b"GET / HTTP/1.1").await.unwrap_err(), MessageError::Version(_)));
     assert!(leader.serve(&request(envelope.clone())).await.is_ok());
-    // A vote request in one of the highest possible terms.
+    // A forged vote request with a term near the maximum must be rejected and leave the epoch unchanged.
     let term = (1 << 31) - 2;
     let vote = openraft::Vote::new(term, raft_id(TWO));
     let forged = Message::Vote(openraft::raft::VoteRequest { vote, last_log_id: None });

@@ -68,7 +68,8 @@ async fn a_topic_of_ten_thousand_partitions_over_slow_links_causes_no_election()
         started_at.elapsed_ms()
     );
     // Sending the records to both followers takes less than six seconds; clients time out after thirty.
-    assert!(created < 15_000, "{created} ms");
+    // The limit lies between the two.
+    assert!(created < 15_000, "creating the topic should take less than 15 s, but took {created} ms");
     for quorum in cluster.running() {
         assert_eq!((quorum.status().epoch, quorum.status().leader), (epoch, Some(node)), "{}", quorum.node());
     }

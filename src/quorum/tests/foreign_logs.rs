@@ -1,5 +1,6 @@
 //! Three voters start on logs left by another program, such as Apache Kafka. Committed records survive, uncommitted
-//! ones are never published, and the voters end with equal logs, in whatever order they start.
+//! ones are never published, and the voters end with equal logs, in whatever order they start. A foreign log is
+//! *unconfirmed* as long as its voter does not know which of the records are committed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +17,7 @@ fn written(epoch: i32, names: &[&str]) -> Vec<TopicRecord> {
     names.iter().map(|name| (epoch, (*name).to_owned())).collect()
 }
 
-/// Three voters that created a topic and were killed, and whose logs another program continued.
+/// Three voters that created a topic and were killed. Another program then appended to their logs.
 struct ForeignLogs {
     cluster: Cluster,
     /// The topics in all published images.
@@ -94,7 +95,7 @@ impl ForeignLogs {
         }
         self.create_on_all("together").await;
         let Self { mut cluster, published } = self;
-        // The result survives a restart.
+        // Restart each voter, to check that the converged logs survive a restart.
         for node in ALL {
             cluster.kill(node).await;
             cluster.start(node).await;
@@ -121,7 +122,7 @@ fn append_records(dir: &Path, records: &[TopicRecord]) {
     let log = log::MetadataLog::open(dir, &MetadataLogConfig::default(), host::clock::now()).unwrap();
     for (epoch, name) in records {
         let mut id = [0; 16];
-        // The same id on every node.
+        // Derive the topic id from the name, so that it is the same on every node.
         id.iter_mut().zip(name.bytes().chain(std::iter::repeat(b'.'))).for_each(|(to, from)| *to = from);
         let record = metadata::records::TopicRecord {
             name: name.as_str().into(),
@@ -214,7 +215,7 @@ async fn an_unconfirmed_log_is_neither_published_nor_truncated() {
         all.start(node).await;
     }
     all.create_on_all("without").await;
-    // The third voter is still down, and has not received the leader's log.
+    // The third voter is still down, so its log must be unchanged.
     assert_eq!(dump(&dir), before);
     all.converge(&["a".to_owned()]).await;
 }
@@ -239,7 +240,7 @@ async fn another_program_may_continue_an_unconfirmed_log() {
 async fn a_voter_with_only_a_snapshot_joins_the_others() {
     let full = written(9, &["a", "bb"]);
     let mut all = ForeignLogs::new([full.clone(), full.clone(), written(9, &["a"])], [9; 3], [false; 3]).await;
-    // The third voter has a snapshot of everything, as if fetched, and no log.
+    // Give the third voter a snapshot of the first voter's whole log, as if it had fetched one from a leader.
     let (one, three) = (ONE, THREE);
     let dir = |node: NodeId| all.cluster.members[&node].dir.path().join(METADATA_DIR);
     let log = log::MetadataLog::open(&dir(one), &MetadataLogConfig::default(), host::clock::now()).unwrap();
@@ -287,7 +288,7 @@ impl ForeignQuorum {
                 all.logs[leader].push((epoch, format!("t{count}-{epoch}")));
             }
             for follower in (0..3).filter(|at| *at != leader) {
-                // The follower fetched up to this record, or nothing.
+                // Pick how much of the leader's log the follower fetches. Some followers fetch nothing.
                 let upto = dice.below(all.logs[leader].len() as u64 + 1) as usize;
                 let shared = all.logs[leader].iter().zip(&all.logs[follower]).take_while(|(a, b)| a == b).count();
                 if dice.below(3) == 0 || upto < shared {

@@ -54,7 +54,7 @@ pub(super) struct Network {
 
 /// A direction of a connection: sender, receiver and channel.
 type Direction = (NodeId, NodeId, Channel);
-/// Held by the message that is being sent.
+/// Locked while a message is being sent, so that a connection sends one message at a time.
 type SendLock = Arc<tokio::sync::Mutex<()>>;
 
 /// Links of limited rate: messages queue, and the connections of a link share its rate.
@@ -62,7 +62,7 @@ type SendLock = Arc<tokio::sync::Mutex<()>>;
 struct Links {
     delay: Duration,
     bytes_per_ms: u64,
-    /// The time until which a link is busy with the bytes given to it.
+    /// The time at which each link will have sent all its queued bytes.
     busy: Arc<Mutex<BTreeMap<(NodeId, NodeId), host::clock::Instant>>>,
     /// The lock of each connection.
     send_locks: Arc<Mutex<BTreeMap<Direction, SendLock>>>,
@@ -156,7 +156,7 @@ impl Network {
 impl Transport for TestTransport {
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture {
         let (net, me) = (self.net.clone(), self.me);
-        // A message that was sent arrives even if the caller has stopped waiting.
+        // Deliver the message in a separate task, so that it arrives even if the caller stops waiting.
         let response = task::spawn(async move {
             let twice = net.delay().1;
             net.carry((me, target), channel, message.len()).await;
@@ -186,7 +186,7 @@ pub(super) struct Member {
     pub(super) dir: tempfile::TempDir,
     pub(super) config: QuorumConfig,
     pub(super) running: Option<Arc<Quorum>>,
-    /// The end offsets of all images that it has published since its start.
+    /// The end offsets of all images that this voter has published since it last started.
     pub(super) ends: Arc<Mutex<Vec<i64>>>,
 }
 
@@ -263,8 +263,8 @@ impl Cluster {
         task.abort();
         let _ = task.await;
         let _ = quorum.parts.running().raft.shutdown().await;
-        // The task of the state machine cannot be awaited, and must not write to the directory after the next start.
-        // So wait until that task has dropped the publisher, which leaves only the reference in `quorum`.
+        // The state machine's task must not write to the directory after the next start, but it cannot be awaited. It
+        // holds a reference to the publisher, so wait until only the reference in `quorum` is left.
         while Arc::strong_count(&quorum.parts.publisher) > 1 {
             task::yield_now().await;
         }
@@ -314,7 +314,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until all voters have everything, and stops them. Asserts that their images are equal and their logs
+    /// Waits until all voters have caught up, and stops them. Asserts that their images are equal and their logs
     /// byte-for-byte identical. Only the common offset range is compared, because new epochs may start while the voters
     /// stop one by one.
     pub(super) async fn stop_and_compare(mut self) -> Image {

@@ -127,14 +127,14 @@ fn no_controller() -> impl MetadataSource {
 fn assert_copied(copy: &[(i64, Vec<u8>)], original: &[(i64, Vec<u8>)], end: Offset) {
     let (from, upto) = (copy.first().unwrap().0, copy.last().unwrap().0);
     let same: Vec<_> = original.iter().filter(|(base, _)| (from..=upto).contains(base)).cloned().collect();
-    assert!(copy == same, "the logs differ");
+    assert!(copy == same, "the copied log should equal the original");
     assert!(model::batch::Batch::first(&copy.last().unwrap().1).unwrap().next_offset() >= end);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_observer_follows_leader_changes_and_copies_the_log() {
     let mut cluster = Cluster::started().await;
-    // Small responses, so that batches are cut short in the middle of the log.
+    // Keep the responses small, so that a fetch can end before the end of the log.
     let copy = ObserverNode::formatted(|config| config.fetch_max_bytes = 700);
     let (observer, image, applied) = copy.start(controllers_of(&cluster)).await;
     assert_eq!(*image, Image::default());
@@ -242,7 +242,7 @@ fn image_in_snapshot(dir: &Path, id: SnapshotId) -> Image {
 #[tokio::test(start_paused = true)]
 async fn a_new_observer_starts_with_a_snapshot() {
     let (node, quorum) = with_snapshot().await;
-    // Fetch in many chunks, every third of which fails.
+    // Fetch the snapshot in many chunks, and make every third request fail.
     let copy = ObserverNode::formatted(|config| {
         config.snapshot_max_bytes = 1_000;
         config.static_voters = vec![];
@@ -284,7 +284,7 @@ async fn a_new_observer_starts_with_a_snapshot() {
 async fn a_snapshot_received_before_a_crash_replaces_the_log() {
     let (node, quorum) = with_snapshot().await;
     let id = quorum.latest_snapshot().unwrap();
-    // The log ends before the snapshot, has uncommitted records beyond it, or has a higher, uncommitted epoch.
+    // Try logs that end before the snapshot, have uncommitted records beyond it, or have a higher, uncommitted epoch.
     for (records, epoch) in [(5, 1), (id.end.0 + 9, 1), (id.end.0 + 9, 7), (5, 7)] {
         let copy = ObserverNode::formatted(|_| {});
         host::fs::create_dir_all(copy.metadata_dir()).unwrap();
@@ -430,7 +430,7 @@ async fn truncation_ends_at_a_batch_boundary() {
     let (first, lost, also_lost) = (batch(0, 1, &["a", "b"]), batch(2, 3, &["c", "d"]), batch(4, 3, &["e"]));
     let written = batches(3, 2, &[&first, &lost, &also_lost]);
     let instead = batch(2, 5, &["instead"]);
-    // The diverging epoch is unknown to the observer, ends within one of its batches, or ends between two batches.
+    // Try a diverging epoch that the observer does not know, one that ends within a batch, and one that ends after it.
     for (diverging_response, to) in
         [(diverging(5, 2, 6), (2, 1)), (diverging(5, 3, 3), (2, 1)), (diverging(5, 3, 4), (4, 3))]
     {
@@ -509,7 +509,7 @@ async fn invalid_responses_are_rejected_with_backoff() {
     observer.shutdown().await;
     assert_eq!(applied.lock().iter().map(|one| one.end.0).collect::<Vec<_>>(), [1, 2]);
     assert!(positions(&requests)[1..16].iter().all(|position| *position == (1, 2)), "{:?}", positions(&requests));
-    // The backoff doubles up to a second, and restarts after a success.
+    // The backoff doubles up to a second, and is reset after a success.
     let waits = [0, 50, 100, 200, 400, 800, 1000, 1000, 1000, 1000, 1000, 1000, 1000, 0, 50];
     let at: Vec<i64> = requests.lock().iter().map(|request| request.2).collect();
     for (gap, longest) in at.windows(2).map(|pair| pair[1] - pair[0]).zip(waits) {

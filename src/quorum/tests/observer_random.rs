@@ -85,7 +85,7 @@ impl History {
         self.knows_high_watermark = false;
     }
 
-    /// Commits up to some batch of this epoch (in Raft, a leader commits earlier epochs through its own records only).
+    /// Commits up to a random batch of this epoch. A Raft leader commits batches of earlier epochs only indirectly.
     fn commit(&mut self) {
         let more: Vec<i64> = self
             .log
@@ -128,7 +128,7 @@ impl History {
             let rest = self.log.iter().filter(|one| one.end > from).take(most);
             let mut bytes = rest.flat_map(|one| one.bytes.iter().copied()).collect::<Vec<_>>();
             let first = self.log.iter().find(|one| one.end > from).map_or(0, |one| one.bytes.len());
-            // The last batch may be cut short.
+            // Cut the response at a random byte after the first batch, as a size limit would.
             bytes.truncate(bytes.len() - self.dice.below((bytes.len() - first.min(bytes.len())) as u64 + 1) as usize);
             Fetched::Batches(bytes.into())
         };
@@ -146,7 +146,7 @@ impl MetadataSource for Controllers {
         let mut history = self.0.lock();
         history.fetches += 1;
         let response = if history.fetches > MAX_FETCHES {
-            // The last leader writes once more, and everything is committed.
+            // End the history: the last leader appends a batch in its own epoch, and commits the whole log.
             if !history.knows_high_watermark || history.committed < history.end() {
                 history.append();
                 (history.committed, history.knows_high_watermark) = (history.end(), true);
@@ -221,7 +221,7 @@ async fn follow(seed: u64) {
     let log = dump(&copy.metadata_dir());
     let from = log.first().map_or(history.end(), |(base, _)| *base);
     let theirs = history.log.iter().filter(|one| one.base >= from).map(|one| (one.base, one.bytes.to_vec()));
-    assert!(log == theirs.collect::<Vec<_>>(), "the logs differ");
+    assert!(log == theirs.collect::<Vec<_>>(), "the observer's log should equal the leader's");
 }
 
 #[tokio::test(start_paused = true)]

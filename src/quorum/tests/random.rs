@@ -9,7 +9,7 @@ use host::task;
 use super::kit::*;
 use super::*;
 
-/// Runs the schedule of a seed.
+/// Runs the random schedule that `seed` generates.
 async fn history(seed: u64) {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     // Every third seed uses slow links and large entries, which are sent in parts. Some parts arrive twice.
@@ -63,7 +63,7 @@ async fn history(seed: u64) {
             }
         }
         for (node, member) in &cluster.members {
-            assert!(member.ends.lock().windows(2).all(|pair| pair[0] < pair[1]), "images of {node} should grow");
+            assert!(member.ends.lock().windows(2).all(|pair| pair[0] < pair[1]), "{node}: image offsets should grow");
         }
     }
     cluster.net.heal();
@@ -83,7 +83,7 @@ async fn history(seed: u64) {
     cluster.all_reach(last.expect("the healed cluster should commit events")).await;
     let image = cluster.stop_and_compare().await;
     for name in acknowledged {
-        assert!(image.topic(&name).is_some(), "{name} was acknowledged and is lost");
+        assert!(image.topic(&name).is_some(), "the acknowledged topic {name} should exist");
     }
 }
 

@@ -1,4 +1,4 @@
-//! A future log converges on its current log, under random events.
+//! Tests that a future log (the copy in another log directory) catches up with the current log after random events.
 
 use super::*;
 use crate::epochs::EpochCache;
@@ -86,11 +86,11 @@ fn step(current: &Log, future: &mut Log, most: usize) -> bool {
 #[derive(Clone, Copy, Debug)]
 enum Event {
     Append(usize),
-    /// Another leader, which may have fewer records than the current log.
+    /// A leader change, which truncates up to `back` records from the current log.
     NewLeader {
         back: i64,
     },
-    /// Another leader, which has appended nothing yet.
+    /// A leader change that starts an epoch without appending any records.
     EmptyEpoch,
     RecordsDeleted(i64),
     Restarted(i64),
@@ -155,7 +155,7 @@ proptest! {
         if let Some(epoch) = epoch_to_begin(&current, &future) {
             future.epochs.assign(epoch, future.end());
         }
-        // A restarted log without records has no epochs, while its copy may still have one.
+        // Compare epochs only if the current log has one: `restart` clears its epochs, but the future log may keep one.
         prop_assert!(current.latest_epoch().is_none() || current.latest_epoch() == future.latest_epoch());
     }
 }
@@ -191,7 +191,7 @@ fn records_that_a_new_leader_replaced_are_copied_again() {
     current.truncate(3);
     assert_eq!(next_step(&current, &future), FutureLogStep::Truncate(Offset(3)));
     (5..8).for_each(|value| current.append(1, value));
-    // Both logs have the same length again, so only their leader epochs differ.
+    // Make both logs the same length again, so that only the leader epochs reveal the divergence.
     current.truncate(5);
     assert_eq!(next_step(&current, &future), FutureLogStep::Truncate(Offset(3)));
     while step(&current, &mut future, 1) {}
@@ -213,7 +213,7 @@ fn the_controller_assigns_the_target_directory_before_the_logs_are_replaced() {
     assert_eq!(promotion.next(true, assigned(current)), PromotionStep::Wait);
     assert_eq!(promotion.next(false, assigned(target)), PromotionStep::Copy);
     assert_eq!(promotion.next(true, assigned(target)), PromotionStep::Replace);
-    // An assignment from before a restart may have been withdrawn since.
+    // An assignment from before a restart may have been withdrawn since, so it is requested again.
     assert_eq!(Promotion::to(target).next(true, assigned(target)), PromotionStep::Assign);
     assert_eq!(Promotion::to(target).next(true, AssignedDirectory::Directory(None)), PromotionStep::Assign);
     assert_eq!(Promotion::to(target).next(true, AssignedDirectory::Unsupported), PromotionStep::Replace);

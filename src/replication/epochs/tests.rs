@@ -43,7 +43,7 @@ fn an_epoch_ends_where_the_next_epoch_with_records_starts() {
     assert_eq!(
         EpochCache::default().end_offset_for(LeaderEpoch(0), Offset(9)),
         (LeaderEpoch::NONE, Offset::NONE),
-        "an empty cache has no end offset"
+        "an empty cache should have no end offset"
     );
 }
 

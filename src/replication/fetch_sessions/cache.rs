@@ -37,8 +37,8 @@ pub(super) struct Entry {
     size: usize,
 }
 
-/// The eviction key: privileged, number of partitions, session id. Orders consumers before followers, smaller sessions
-/// before larger ones.
+/// How valuable a session is, as its eviction key: privileged, number of partitions, session id. Orders consumers
+/// before followers, smaller sessions before larger ones.
 type Value = (bool, usize, i32);
 
 /// The idle time after which a session is stale, in milliseconds. A new session is also protected from eviction for

@@ -23,7 +23,7 @@ pub(super) struct FetchSession {
 struct CachedPartition {
     key: PartitionKey,
     fetch: SessionPartition,
-    /// The name of a topic that is fetched by id, once it was resolved.
+    /// The name of a topic that is fetched by id, once it has been resolved.
     name: Option<TopicName>,
     /// The high watermark in the last response, or -1.
     high_watermark: Offset,
@@ -37,7 +37,7 @@ pub(super) fn last_of_each(partitions: Vec<(PartitionKey, SessionPartition)>) ->
 }
 
 impl FetchSession {
-    /// Returns the session of a full fetch of `partitions`, whose response had `statuses`.
+    /// Creates a session from a full fetch of `partitions`, whose response had `statuses`.
     pub(super) fn new(
         partitions: &[(PartitionKey, SessionPartition)],
         statuses: &[(PartitionKey, PartitionStatus)],

@@ -61,7 +61,7 @@ fn is_sent(status_of_1: PartitionStatus) -> bool {
     let context = sessions.begin(request(7, 1, &[], &[]), NOW).unwrap();
     let all = statuses(&context, |partition| if partition == 1 { status_of_1 } else { UNCHANGED });
     let response = sessions.finish(&context, &all, NOW, || 0);
-    assert!(!response.include[0] && !response.include[2], "unchanged partitions are omitted");
+    assert!(!response.include[0] && !response.include[2], "unchanged partitions should be omitted");
     response.include[1]
 }
 
@@ -95,7 +95,7 @@ fn a_partition_with_records_moves_to_the_end() {
     let context = sessions.begin(request(7, 1, &[(1, 6), (4, 0)], &[2]), NOW).unwrap();
     assert_eq!(to_read(&context), [(0, 0), (1, 6), (4, 0)], "1 should stay in place, 4 be added and 2 removed");
     let all = statuses(&context, |partition| PartitionStatus { has_records: partition == 0, ..UNCHANGED });
-    assert_eq!(sessions.finish(&context, &all, NOW, || 0).include, [true, false, true], "partition 4 is new");
+    assert_eq!(sessions.finish(&context, &all, NOW, || 0).include, [true, false, true], "0 and 4 should be sent");
     let context = sessions.begin(request(7, 2, &[], &[]), NOW).unwrap();
     assert_eq!(to_read(&context), [(1, 6), (4, 0), (0, 0)]);
 }
@@ -150,13 +150,13 @@ fn stale_sessions_are_evicted_first_then_the_least_valuable() {
     let later = cache::EVICTION_MS + 1;
     let sessions = FetchSessions::new(2);
     assert_eq!([open(&sessions, false, 3, 0, 1), open(&sessions, false, 2, 0, 2)], [1, 2]);
-    assert_eq!(open(&sessions, false, 9, 10, 3), 0, "consumers do not evict new sessions");
+    assert_eq!(open(&sessions, false, 9, 10, 3), 0, "a consumer should not evict a recent session");
     assert_eq!(open(&sessions, true, 1, 10, 4), 4, "a follower should evict the smallest consumer session");
     assert_eq!(sessions.begin(request(2, 1, &[], &[]), Timestamp(10)), Err(ErrorCode::FetchSessionIdNotFound));
-    assert_eq!(open(&sessions, false, 1, later, 5), 5, "the unused session is stale");
+    assert_eq!(open(&sessions, false, 1, later, 5), 5, "the stale session 1 should be evicted");
     assert_eq!(sessions.begin(request(1, 1, &[], &[]), Timestamp(later)), Err(ErrorCode::FetchSessionIdNotFound));
     assert_eq!((sessions.len(), sessions.partitions(), sessions.evictions()), (2, 2, 2));
-    assert_eq!(open(&FetchSessions::new(0), true, 1, 0, 1), INVALID_SESSION_ID, "a cache without slots");
+    assert_eq!(open(&FetchSessions::new(0), true, 1, 0, 1), INVALID_SESSION_ID, "0 slots should hold no session");
 }
 
 #[test]
@@ -183,14 +183,14 @@ fn sessions_are_evicted_to_make_room_for_partitions() {
     let later = cache::EVICTION_MS + 1;
     let sessions = FetchSessions::with_room(9, 6);
     assert_eq!([1, 2, 3].map(|id| open(&sessions, false, 2, 0, id)), [1, 2, 3]);
-    assert_eq!((open(&sessions, true, 7, later, 4), sessions.len()), (0, 3), "no eviction if it would not help");
-    assert_eq!((open(&sessions, false, 4, later, 5), sessions.len()), (5, 2), "two stale sessions are enough");
-    assert_eq!(open(&sessions, true, 6, later, 6), 6, "a follower also evicts active consumers");
+    assert_eq!((open(&sessions, true, 7, later, 4), sessions.len()), (0, 3), "nothing should be evicted in vain");
+    assert_eq!((open(&sessions, false, 4, later, 5), sessions.len()), (5, 2), "two sessions should be evicted");
+    assert_eq!(open(&sessions, true, 6, later, 6), 6, "a follower should also evict active consumer sessions");
     assert_eq!((sessions.len(), sessions.partitions(), sessions.evictions()), (1, 6, 4));
 }
 
 #[test]
-fn changed_partitions_need_no_room() {
+fn cached_partitions_can_be_updated_while_the_cache_is_full() {
     let sessions = FetchSessions::with_room(9, 2);
     assert_eq!(open(&sessions, false, 2, 0, 1), 1);
     let context = sessions.begin(request(1, 1, &[(0, 5), (1, 6)], &[]), NOW).unwrap();
@@ -249,5 +249,5 @@ fn a_session_keeps_the_names_of_deleted_topics() {
     sessions.begin(fetch(7, 1, &later), NOW).unwrap();
     sessions.resolve_names(7, |_| None);
     assert_eq!(sessions.name_of(7, &here), Some("t".into()));
-    assert_eq!(sessions.name_of(7, &later), None, "the topic was deleted before the partition was added");
+    assert_eq!(sessions.name_of(7, &later), None, "a partition added after the deletion should have no topic name");
 }

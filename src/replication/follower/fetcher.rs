@@ -48,7 +48,7 @@ pub struct Fetcher {
     sent: BTreeMap<TopicIdPartition, PartitionRequest>,
     /// Partitions whose fetch parameters may differ from those in `sent`.
     changed: BTreeSet<TopicIdPartition>,
-    /// Delayed partitions by the end of their delay.
+    /// Delayed partitions, ordered by the time at which their delay ends.
     delayed: BTreeSet<(Timestamp, TopicIdPartition)>,
 }
 
@@ -89,7 +89,7 @@ impl Fetcher {
         followed
     }
 
-    /// Returns the state of a partition that is fetched.
+    /// Returns the follower state of a partition; `None` if the partition is not being fetched.
     pub fn follower(&self, key: TopicIdPartition) -> Option<&Follower> {
         self.partitions.get(&key).map(|it| &it.follower)
     }

@@ -10,7 +10,7 @@ use crate::fetch_sessions::{INITIAL_EPOCH, INVALID_SESSION_ID};
 pub struct SessionStatus {
     /// The top-level error.
     pub error: ErrorCode,
-    /// The session id for the next request, or 0.
+    /// The session id for the next request; 0 if there is no session.
     pub session_id: i32,
 }
 

@@ -111,7 +111,7 @@ fn a_diverging_log_is_truncated_to_the_end_of_the_last_common_epoch() {
         FollowerStep::Truncate(Offset(10)),
         "the follower lacks epoch 2: epoch 1 is compared next"
     );
-    assert_eq!(diverge(&log, 0, 3), FollowerStep::Truncate(Offset(0)), "older than all epochs of the follower");
+    assert_eq!(diverge(&log, 0, 3), FollowerStep::Truncate(Offset(0)), "the follower has only newer epochs");
     assert_eq!(diverge(&log, -1, 12), FollowerStep::Truncate(Offset(12)));
     assert_eq!(diverge(&log, -1, -1), FollowerStep::Truncate(Offset(30)), "the leader has no epochs");
 }
@@ -144,7 +144,7 @@ fn errors_delay_the_fetch_and_a_fenced_leader_epoch_stops_it() {
     assert_eq!(follower.on_response(PartitionResponse::Records, &log, backoff(now)), FollowerStep::Append);
     follower.appended(Offset(10), Some(LeaderEpoch(1)), Offset(10));
     assert_eq!(follower.on_response(error, &log, backoff(now)), FollowerStep::Wait);
-    assert!(follower.is_ready(Timestamp(now + 10)), "a success resets the delay");
+    assert!(follower.is_ready(Timestamp(now + 10)), "a successful fetch should reset the delay");
     let fenced = PartitionResponse::Failed(ErrorCode::FencedLeaderEpoch);
     assert_eq!(follower.on_response(fenced, &log, backoff(0)), FollowerStep::Stop);
     assert!(!follower.is_ready(Timestamp(i64::MAX)));
@@ -217,7 +217,7 @@ fn a_lost_session_is_replaced() {
     assert_eq!(
         shape(fetcher.request(Timestamp(0))),
         (77, 0, vec![0, 1, 2], vec![]),
-        "the request closes the old session"
+        "the request should close the old session"
     );
     let gone = SessionStatus { error: ErrorCode::FetchSessionIdNotFound, session_id: INVALID_SESSION_ID };
     assert_eq!(fetcher.on_response(gone), Err(ErrorCode::FetchSessionIdNotFound));
@@ -240,12 +240,12 @@ fn responses_to_outdated_requests_are_ignored() {
 fn results_of_an_old_leader_epoch_are_ignored() {
     let mut fetcher = fetcher();
     let before = fetcher.current_follower(key(0)).unwrap().leader_epoch();
-    // Metadata arrives while the log is being truncated.
+    // Simulate a new leader epoch that arrives during a truncation. The truncation's result must be ignored.
     let _ = fetcher.add(key(0), LeaderEpoch(10), &log_with(&[(1, 0)], 10));
     assert_eq!(fetcher.update(key(0), before, Offset(0), |it| it.truncated(Offset(5), None)), None);
     assert_eq!(fetcher.follower(key(0)).unwrap().fetch_offset(), Offset(10));
     fetcher.remove_in_epoch(key(0), before);
-    assert!(fetcher.follower(key(0)).is_some(), "the partition follows another leader by now");
+    assert!(fetcher.follower(key(0)).is_some(), "a removal in an old leader epoch should be ignored");
     fetcher.remove_in_epoch(key(0), LeaderEpoch(10));
     assert!(fetcher.follower(key(0)).is_none());
 }
@@ -273,7 +273,7 @@ fn throttled_partitions_are_fetched_after_their_delay() {
     assert_eq!(fetcher.next_ready(), Some(Timestamp(50)));
     assert_eq!(shape(fetcher.request(Timestamp(49))), (77, 2, vec![], vec![]));
     fetcher.on_response(session(77)).unwrap();
-    // The rate is still above the quota at 50 ms, and is within the quota at 90 ms.
+    // At 50 ms the replication rate is still above the quota, so delay partition 1 again, until 90 ms.
     fetcher.delay_throttled(Timestamp(50), Timestamp(90), |key| key.1.0 < 2);
     assert_eq!(shape(fetcher.request(Timestamp(50))), (77, 3, vec![], vec![]));
     fetcher.on_response(session(77)).unwrap();

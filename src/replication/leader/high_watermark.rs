@@ -64,8 +64,8 @@ impl Leader {
         progress.is_caught_up(self.end, now, self.lag_max_ms) && self.is_eligible(id, progress, brokers)
     }
 
-    /// Returns true for replicas in the maximal ISR: the committed ISR, and the replica that an ISR change in flight
-    /// adds.
+    /// Returns true for replicas in the maximal ISR: the committed ISR, plus any replica that a pending ISR change
+    /// would add.
     fn in_maximal_isr(&self, id: NodeId) -> bool {
         self.isr.contains(&id) || self.pending.as_ref().is_some_and(|pending| pending.added == Some(id))
     }

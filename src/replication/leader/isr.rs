@@ -53,7 +53,7 @@ pub(super) struct PendingIsrChange {
 }
 
 impl Leader {
-    /// Applies the controller's response to the ISR change `sent`.
+    /// Handles the controller's response. `sent` is the ISR change that was requested.
     ///
     /// Checks for lagging followers right away, since no shrink was possible while the change was in flight. Otherwise
     /// back-to-back expansions could starve the shrink that removes a dead follower.
@@ -65,7 +65,7 @@ impl Leader {
         brokers: &impl BrokerView,
     ) -> LeaderEffects {
         let Some(pending) = self.pending.as_ref().filter(|pending| pending.isr_change == *sent) else {
-            return LeaderEffects::default(); // Newer metadata has superseded this change.
+            return LeaderEffects::default(); // Newer metadata has superseded this change: ignore the response.
         };
         let was_expansion = pending.added.is_some();
         match result {
@@ -78,7 +78,7 @@ impl Leader {
                 self.pending = None;
                 self.on_tick(now, brokers)
             }
-            // The controller did not apply the change, and the local partition epoch is still current.
+            // Drop the change: the controller did not apply it, and the local partition epoch is still current.
             IsrChangeResult::Failed(ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica) => {
                 self.pending = None;
                 // A rejected shrink is retried at the next tick, not at once.

@@ -44,8 +44,8 @@ impl Default for Progress {
 const LONG_AGO: Timestamp = Timestamp(i64::MIN);
 
 impl Progress {
-    /// Resets all progress after another broker was leader. Followers in the ISR get a full `replica.lag.time.max.ms`
-    /// to send their first fetch.
+    /// Resets all progress when this broker takes over as leader. Followers in the ISR get a full
+    /// `replica.lag.time.max.ms` to send their first fetch.
     pub(super) fn reset_for_new_leader(&mut self, in_sync: bool, now: Timestamp) {
         *self = Self { caught_up_at: if in_sync { now } else { LONG_AGO }, ..Self::default() };
     }

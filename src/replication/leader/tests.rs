@@ -1,4 +1,4 @@
-//! One leader, broker 1, with the followers 2 and 3.
+//! Tests of a partition that broker 1 leads, with brokers 2 and 3 as followers.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -160,7 +160,7 @@ fn a_lagging_follower_holds_back_the_high_watermark_until_the_controller_removes
     let mut case = case.at(1_001);
     let isr_change = case.tick().unwrap();
     assert_eq!(replicas(&isr_change), [(1, 10), (2, 20)]);
-    assert_eq!(case.tick(), None, "one ISR change at a time");
+    assert_eq!(case.tick(), None, "only one ISR change should be in flight");
     assert_eq!(case.leader.high_watermark(), Offset(0));
     assert_eq!(case.accept(&isr_change), advanced(5));
     assert_eq!(case.leader.isr(), nodes(&[1, 2]));
@@ -172,7 +172,7 @@ fn repeated_isr_expansions_do_not_keep_a_dead_follower_in_the_isr() {
         let mut case = case(&[1, 2], 10, 10).at(1_001);
         let expansion = case.fetch(3, 10).isr_change.unwrap();
         let _ = case.append(11);
-        assert_eq!(case.tick(), None, "one ISR change at a time");
+        assert_eq!(case.tick(), None, "only one ISR change should be in flight");
         let effects = match rejected {
             true => case.complete(&expansion, IsrChangeResult::Failed(ErrorCode::IneligibleReplica)),
             false => case.accept(&expansion),
@@ -235,12 +235,12 @@ fn a_follower_that_is_fenced_or_has_a_stale_broker_epoch_does_not_join_the_isr()
     case.brokers.set(3, 30, false);
     assert_eq!(case.fetch(3, 10).isr_change, None);
     case.brokers.set(3, 31, true);
-    assert_eq!(case.fetch_as(3, 30, 10), Err(ErrorCode::NotLeaderOrFollower), "an old broker epoch");
+    assert_eq!(case.fetch_as(3, 30, 10), Err(ErrorCode::NotLeaderOrFollower), "broker epoch 30 is stale");
     assert_eq!(replicas(&case.fetch_as(3, 31, 10).unwrap().isr_change.unwrap()), [(1, 10), (2, -1), (3, 31)]);
 }
 
 #[test]
-fn fetches_of_brokers_without_a_replica_are_rejected() {
+fn fetches_from_brokers_without_a_replica_are_rejected() {
     let mut case = case(&[1, 2], 10, 10);
     assert_eq!(case.fetch_as(4, 40, 10), Err(ErrorCode::UnknownLeaderEpoch));
 }
@@ -258,14 +258,14 @@ fn a_caught_up_follower_outside_the_isr_holds_back_the_high_watermark() {
 }
 
 #[test]
-fn a_failed_isr_change_is_retried_dropped_or_left_to_the_metadata() {
+fn a_failed_isr_change_is_retried_dropped_or_kept_pending() {
     let retried = |error| {
         let mut case = case(&[1, 2], 10, 10);
         let isr_change = case.fetch(3, 10).isr_change.unwrap();
         let again = case.complete(&isr_change, IsrChangeResult::Failed(error)).isr_change;
         (again.is_some(), case.fetch(3, 10).isr_change.is_some())
     };
-    // The same change is sent again at once, or a new one at the next fetch.
+    // Each pair says whether the same change is resent at once, and whether the next fetch proposes a new one.
     assert_eq!(retried(ErrorCode::RequestTimedOut), (true, false));
     assert_eq!(retried(ErrorCode::OperationNotAttempted), (false, true));
     assert_eq!(retried(ErrorCode::InvalidUpdateVersion), (false, false), "the leader should wait for metadata");
@@ -279,7 +279,7 @@ fn newer_metadata_drops_a_pending_isr_change() {
     assert_eq!(case.accept(&isr_change), LeaderEffects::default());
     assert_eq!((case.leader.isr(), case.leader.partition_epoch()), (&*nodes(&[1]), PartitionEpoch(8)));
     let _ = case.leader.on_metadata(leadership(5, 6, &[1, 2, 3]), Timestamp(0), &case.brokers);
-    assert_eq!(case.leader.isr(), nodes(&[1]), "older metadata is ignored");
+    assert_eq!(case.leader.isr(), nodes(&[1]), "older metadata should be ignored");
 }
 
 #[test]
@@ -314,7 +314,7 @@ fn consumers_read_from_the_replica_in_their_rack() {
     let choose = |case: &Case, rack: &str, from: i64| {
         closest_replica(rack, Some("a"), case.leader.candidates(Offset(from), Timestamp(0)).map(racks))
     };
-    assert_eq!(choose(&case, "b", 5), Some(NodeId(2)), "the most caught-up replica");
+    assert_eq!(choose(&case, "b", 5), Some(NodeId(2)), "the most caught-up replica should be chosen");
     assert_eq!(choose(&case, "a", 5), None, "the leader is in this rack");
     assert_eq!(choose(&case, "c", 5), None);
     assert_eq!(choose(&case, "", 5), None);

@@ -40,7 +40,7 @@ impl BatchMetadata {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ProducerStateEntry {
     pub(super) epoch: ProducerEpoch,
-    /// The latest coordinator epoch of a marker, or -1.
+    /// The coordinator epoch of the latest transaction marker, or -1 if there is none.
     pub(super) coordinator_epoch: i32,
     /// The timestamp of the last batch or marker.
     pub(super) last_timestamp: Timestamp,
@@ -149,7 +149,7 @@ impl ProducerStateEntry {
         self.transaction.take()
     }
 
-    /// Changes the producer epoch. Retained batches of the previous epoch no longer matter.
+    /// Sets the producer epoch. If it changes, the retained batches of the previous epoch are dropped.
     fn set_epoch(&mut self, epoch: ProducerEpoch) {
         if self.epoch != epoch {
             self.batches.clear();

@@ -14,7 +14,7 @@ pub struct ActiveProducer {
     pub last_sequence: Sequence,
     /// The largest timestamp of the last batch, or the marker's timestamp if a marker came last.
     pub last_timestamp: Timestamp,
-    /// The latest coordinator epoch of a marker, or -1.
+    /// The coordinator epoch of the latest transaction marker, or -1.
     pub coordinator_epoch: i32,
     /// The first offset of the open transaction, or -1.
     pub transaction_start: Offset,

@@ -8,9 +8,9 @@ use super::Producers;
 use super::entry::{BatchMetadata, ProducerStateEntry};
 
 const VERSION: i16 = 1;
-/// Version, CRC and number of rows.
+/// Size of the header in bytes: version, CRC and number of rows.
 const HEADER: usize = 2 + 4 + 4;
-/// The CRC covers all bytes from here on.
+/// The CRC covers all bytes from this position to the end of the file.
 const CRC_COVERS_FROM: usize = 6;
 const ROW: usize = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8;
 
@@ -94,7 +94,7 @@ impl Producers {
     }
 }
 
-/// Decodes one row. The caller has checked that its bytes are there.
+/// Decodes one row. The caller has checked that `rest` holds a complete row.
 fn row(rest: &mut &[u8]) -> (ProducerId, ProducerStateEntry) {
     let id = ProducerId(rest.get_i64());
     let epoch = ProducerEpoch(rest.get_i16());

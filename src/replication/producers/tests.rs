@@ -1,4 +1,4 @@
-//! `ProducerStateManager`, modelled on Kafka's own tests.
+//! Tests of the producer state, modelled on Kafka's tests of `ProducerStateManager`.
 
 mod verification;
 
@@ -9,7 +9,7 @@ use super::*;
 
 const PID: i64 = 4000;
 
-/// Returns a batch of `count` records of the producer.
+/// Returns a batch of `count` records from producer `PID`.
 fn batch(epoch: i16, sequence: i32, count: i32) -> BatchInfo {
     BatchInfo {
         at: 0,
@@ -46,7 +46,7 @@ fn marker(epoch: i16, commit: bool, coordinator_epoch: i32) -> BatchInfo {
     BatchInfo { is_control: true, marker: Some(marker), ..in_transaction(epoch, -1, 1) }
 }
 
-/// Appends a client's batch at the end, if it passes the check.
+/// Appends a client's batch if it is valid and not a duplicate. Returns its base offset.
 fn send(producers: &mut Producers, batch: &BatchInfo) -> Result<i64, ErrorCode> {
     match producers.check(batch, AppendOrigin::Client, TransactionCheck::EpochOnly).map_err(|error| error.code())? {
         BatchCheck::Duplicate(written) => Ok(written.first_offset().0),
@@ -68,10 +68,10 @@ fn sequence_numbers_must_be_in_order_or_duplicates() {
         (batch(0, 0, 3), Ok(0)),
         (batch(0, 3, 1), Ok(3)),
         (batch(0, 0, 3), Ok(0)),        // A duplicate gets the original offset.
-        (batch(0, 0, 2), OUT_OF_ORDER), // Not the same batch: it ends earlier.
+        (batch(0, 0, 2), OUT_OF_ORDER), // Not a duplicate: its last sequence number differs.
         (batch(0, 5, 1), OUT_OF_ORDER),
         (batch(0, 4, 1), Ok(4)),
-        (batch(1, 5, 1), OUT_OF_ORDER), // A new epoch starts at 0.
+        (batch(1, 5, 1), OUT_OF_ORDER), // A new epoch must start at sequence 0.
         (batch(1, 0, 1), Ok(5)),
         (batch(0, 4, 1), FENCED), // The old epoch is fenced, even for duplicates.
         (batch(1, 1, 1), Ok(6)),
@@ -90,7 +90,7 @@ fn the_last_five_batches_are_retained() {
     for sequence in 1..6 {
         assert_eq!(send(&mut log, &batch(0, sequence, 1)), Ok(i64::from(sequence)));
     }
-    assert_eq!(send(&mut log, &batch(0, 0, 1)), OUT_OF_ORDER, "the sixth last batch is not retained");
+    assert_eq!(send(&mut log, &batch(0, 0, 1)), OUT_OF_ORDER, "the oldest of six batches should be forgotten");
     let duplicate = log.check(&batch(0, 5, 1), AppendOrigin::Client, TransactionCheck::EpochOnly);
     let written =
         BatchMetadata { last_sequence: Sequence(5), last_offset: Offset(5), offset_delta: 0, timestamp: Timestamp(50) };
@@ -103,10 +103,10 @@ fn sequence_numbers_wrap() {
     assert_eq!(
         send(&mut log, &batch(0, i32::MAX - 1, 4)),
         Ok(10),
-        "the producer may have expired, so any sequence number is valid"
+        "the producer may have expired, so any sequence number should be accepted"
     );
     assert_eq!(send(&mut log, &batch(0, 2, 1)), Ok(14));
-    assert_eq!(send(&mut log, &batch(0, i32::MAX - 1, 4)), Ok(10), "a duplicate across the wrap");
+    assert_eq!(send(&mut log, &batch(0, i32::MAX - 1, 4)), Ok(10), "a duplicate that wraps should be recognized");
     let mut log = Producers::starting_at(Offset(10));
     assert_eq!([send(&mut log, &batch(0, i32::MAX, 1)), send(&mut log, &batch(0, 0, 1))], [Ok(10), Ok(11)]);
 }
@@ -114,7 +114,7 @@ fn sequence_numbers_wrap() {
 #[test]
 fn a_partition_that_never_had_records_requires_sequence_0() {
     let mut log = Producers::default();
-    assert_eq!(send(&mut log, &batch(0, 1, 1)), OUT_OF_ORDER, "the second batch overtook the first");
+    assert_eq!(send(&mut log, &batch(0, 1, 1)), OUT_OF_ORDER, "a first batch with sequence 1 should be rejected");
     assert_eq!([send(&mut log, &batch(0, 0, 1)), send(&mut log, &batch(0, 1, 1))], [Ok(0), Ok(1)]);
 }
 
@@ -126,7 +126,11 @@ fn only_batches_of_clients_have_their_sequence_numbers_checked() {
         |batch: &BatchInfo, origin| log.check(batch, origin, TransactionCheck::EpochOnly).map_err(|error| error.code());
     assert_eq!(check(&batch(3, -1, 1), AppendOrigin::Coordinator), Ok(BatchCheck::New));
     assert_eq!(check(&batch(2, -1, 1), AppendOrigin::Coordinator), Err(ErrorCode::InvalidProducerEpoch));
-    assert_eq!(check(&batch(2, 9, 1), AppendOrigin::Replication), Ok(BatchCheck::New), "the leader has checked it");
+    assert_eq!(
+        check(&batch(2, 9, 1), AppendOrigin::Replication),
+        Ok(BatchCheck::New),
+        "a follower should accept any batch"
+    );
     let anonymous = BatchInfo { producer_id: ProducerId::NONE, ..batch(-1, -1, 1) };
     assert_eq!(check(&anonymous, AppendOrigin::Client), Ok(BatchCheck::New));
 }
@@ -141,16 +145,16 @@ fn transactions_hold_back_the_last_stable_offset_until_their_markers_are_replica
     assert!(!log.has_ongoing_transaction(ProducerId(PID), ProducerEpoch(1)));
     let completed = log.append(&marker(0, false, 1), Offset(13)).unwrap();
     assert_eq!((completed.first_offset, completed.last_offset, completed.aborted), (Offset(10), Offset(13), true));
-    assert_eq!(completed.last_stable_offset, Offset(12), "the other transaction is still open");
+    assert_eq!(completed.last_stable_offset, Offset(12), "the other transaction should still be open");
     assert_eq!(log.first_undecided_offset(), Some(Offset(12)));
-    assert_eq!(log.first_unstable_offset(), Some(Offset(10)), "completed, but not replicated");
+    assert_eq!(log.first_unstable_offset(), Some(Offset(10)), "an unreplicated marker should not advance the LSO");
     log.on_high_watermark(Offset(13));
     assert_eq!(log.first_unstable_offset(), Some(Offset(10)));
     log.on_high_watermark(Offset(14));
     assert_eq!(log.first_unstable_offset(), Some(Offset(12)));
     let completed = log.append(&of(7, marker(0, true, 1)), Offset(14)).unwrap();
     assert_eq!((completed.aborted, completed.last_stable_offset), (false, Offset(15)));
-    assert_eq!(log.append(&marker(0, true, 1), Offset(15)), None, "a marker without a transaction");
+    assert_eq!(log.append(&marker(0, true, 1), Offset(15)), None, "a stray marker should complete no transaction");
     log.on_log_start(Offset(20));
     assert_eq!((log.first_unstable_offset(), log.end_offset()), (None, Offset(20)));
 }
@@ -181,7 +185,7 @@ fn idle_producers_expire_unless_they_have_an_open_transaction() {
     log.append(&of(7, in_transaction(0, 0, 1)), Offset(1));
     assert_eq!(log.expire(Timestamp(149), 100), 0);
     assert_eq!((log.expire(Timestamp(150), 100), log.len()), (1, 1));
-    assert_eq!(send(&mut log, &batch(0, 77, 1)), Ok(2), "an expired producer continues with any sequence number");
+    assert_eq!(send(&mut log, &batch(0, 77, 1)), Ok(2), "any sequence number should be accepted after expiry");
     assert!(!log.has_late_transaction(Timestamp(50 + 300_100), 100));
     assert!(log.has_late_transaction(Timestamp(50 + 300_101), 100));
 }
@@ -257,9 +261,9 @@ fn corrupt_snapshots_are_rejected() {
         assert!(read(&good[..length]).is_err());
         let mut flipped = good.clone();
         flipped[length] ^= 1;
-        assert!(read(&flipped).is_err(), "byte {length}");
+        assert!(read(&flipped).is_err(), "a flipped bit in byte {length} should be detected");
     }
-    // A huge number of rows, with a valid checksum.
+    // Claim a huge number of producer entries, and recompute the checksum so that only the length check fails.
     let mut counted = [&good[..6], &[0x7f, 0xff, 0xff, 0xff], &good[10..]].concat();
     let crc = model::batch::crc32c(&counted[6..]);
     counted[2..6].copy_from_slice(&crc.to_be_bytes());

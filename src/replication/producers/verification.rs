@@ -1,8 +1,8 @@
 //! Verifications of transactions before their first append to the partition (KIP-890, `VerificationStateEntry`).
 //!
 //! The leader asks the transaction coordinator whether the transaction is open and includes the partition. Meanwhile a
-//! marker may end the transaction, and the next transaction may begin. Therefore the first append needs the guard of
-//! its own verification, and each marker invalidates the producer's guard.
+//! marker may end the transaction, and the next transaction may begin. Therefore each verification gets a random
+//! number, its guard. The first append must present that guard, and each marker invalidates the producer's guard.
 
 use model::{ProducerEpoch, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
 
@@ -19,7 +19,7 @@ const MAX_VERIFICATIONS: usize = 10_000;
 pub(super) struct Verification {
     pub(super) guard: VerificationGuard,
     begun_at: Timestamp,
-    /// True if the leader adds the partition to the transaction (transaction version 2), instead of the client.
+    /// True if the leader, not the client, adds the partition to the transaction (transaction version 2).
     adds_partition: bool,
     epoch: ProducerEpoch,
     /// The lowest sequence number of the batches that wait for the verification. Higher sequence numbers are rejected:
@@ -32,7 +32,7 @@ impl Verification {
     pub(super) fn check_sequence(&self, batch: &BatchInfo, last: Sequence) -> Result<(), ProducerError> {
         let (id, sequence) = (batch.producer_id, batch.base_sequence);
         let has_predecessor = sequence > self.lowest_sequence;
-        // In transaction version 2 each transaction has a new epoch, whose first sequence number is 0.
+        // In transaction version 2 each transaction has a new epoch, so require the first sequence number to be 0.
         let is_late_start = self.adds_partition && last == Sequence::NONE && sequence != Sequence(0);
         if has_predecessor || is_late_start { Err(ProducerError::Sequence { id, sequence, last }) } else { Ok(()) }
     }

@@ -312,7 +312,7 @@ impl Cluster {
         if request.fetch_offset > broker.disk.end() {
             return Some(Response::Failed(ErrorCode::OffsetOutOfRange));
         }
-        // The high watermark from before the fetch, as in Kafka.
+        // As in Kafka, respond with the high watermark as it was before this fetch.
         let high_watermark = leader.high_watermark().0;
         match leader.on_follower_fetch(fetch, now, &broker.image) {
             Err(error) => Some(Response::Failed(error)),
@@ -324,7 +324,7 @@ impl Cluster {
         }
     }
 
-    /// Delivers a response, after the previous one was processed.
+    /// Delivers a fetch response to a follower, which first finishes processing the previous one.
     pub fn receive(&mut self, id: i32, Arrival { newest, again, steps }: Arrival) {
         (0..2).for_each(|_| self.continue_response(id));
         let later = Backoff { now: Timestamp(self.now), max_ms: 10 };
@@ -355,13 +355,13 @@ impl Cluster {
         (1..steps).for_each(|_| self.continue_response(id));
     }
 
-    /// Carries out the next step of a fetch response.
+    /// Carries out the next step in processing a fetch response.
     fn continue_response(&mut self, id: i32) {
         let broker = self.brokers.get_mut(&id).unwrap();
         let (pending, Role::Follower(fetcher)) = (broker.pending.take(), &mut broker.role) else { return };
         let disk = &mut broker.disk;
         match pending {
-            // The log follows another leader by now.
+            // The leader epoch has changed since the request was sent, so discard the response.
             Some(PendingStep::Responded { request, .. }) if request.leader_epoch.0 != broker.image.leader_epoch => {
                 fetcher.remove_in_epoch(key(), request.leader_epoch);
             }
@@ -378,7 +378,7 @@ impl Cluster {
                         disk.truncate(end);
                         None
                     }
-                    // Happens after unclean elections only.
+                    // Only an unclean election could cause this, and the simulation has none.
                     (FollowerStep::ListOffsets, _) => panic!("the fetch offset of broker {id} is out of range"),
                     _ => return,
                 };
@@ -431,7 +431,7 @@ impl Cluster {
         }
     }
 
-    /// Stops a broker. Its log stays, and the controller notices later.
+    /// Stops a broker. Its log survives, and the controller is not told of the crash.
     pub fn crash(&mut self, id: i32) {
         let broker = self.brokers.get_mut(&id).unwrap();
         broker.up = false;
@@ -508,7 +508,7 @@ impl Cluster {
         }
     }
 
-    /// Restarts all brokers and delivers all messages. Then all replicas must be equal.
+    /// Restarts crashed and fenced brokers, lets replication catch up, and checks that all logs are equal.
     pub fn settle(&mut self) {
         for id in BROKERS {
             self.restart(id);
@@ -560,7 +560,7 @@ impl Cluster {
         if effects.high_watermark.is_some() {
             broker.writers.retain(|end| leader.acknowledged(*end).is_none());
         }
-        // A produce request that is not woken here would wait until its timeout.
+        // Check that no committed write is still parked: its produce request would wait until it times out.
         let forgotten = broker.writers.iter().find(|end| leader.acknowledged(**end).is_some());
         assert_eq!(forgotten, None, "{id} has committed a record without waking its producer");
     }

@@ -35,7 +35,7 @@ fn the_average_rate_is_within_the_quota() {
     for bound in [10 * KIB, 1_000 * KIB, 100_000 * KIB] {
         for (chunk, step_ms) in [(bound / 100, 1), (bound / 10, 10), (bound / 3, 100), (bound, 50), (2 * bound, 500)] {
             let seconds = send(&mut throttle(bound), chunk, step_ms, 5_000, 60);
-            // The first second may start with the quota of a whole second, and one chunk more.
+            // Allow for an initial burst: a whole second's quota is available at once, and chunks can overshoot it.
             assert!(seconds[0] <= bound + 2 * chunk, "{bound} {chunk} {seconds:?}");
             for window in seconds.windows(11) {
                 let rate = window.iter().sum::<i64>() as f64 / 11.0;
@@ -68,11 +68,11 @@ fn expired_samples_do_not_count() {
     let mut throttle = throttle(1_000);
     throttle.record(1_000_000, Timestamp(0));
     throttle.record(2_500, Timestamp(5_000));
-    // The million bytes expire after 11 s. The later bytes are averaged over six seconds then.
+    // The million bytes expire after 11 s. The other 2,500 are then averaged over 6 s, which is within the quota.
     assert_eq!(throttle.free_at(Timestamp(5_000)), Some(Timestamp(11_000)));
     assert!(!throttle.is_exceeded(Timestamp(11_000)));
     throttle.set_bound(0);
-    assert_eq!(throttle.free_at(Timestamp(11_000)), Some(Timestamp(16_000)), "a quota of 0");
+    assert_eq!(throttle.free_at(Timestamp(11_000)), Some(Timestamp(16_000)), "quota 0 should wait for expiry");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The header of a validated batch, so that later steps need not read it again.
+//! The header fields of a validated batch, kept so that later steps need not parse the header again.
 
 use model::batch::{Batch, BatchError, Compression, EndTransactionMarker, TimestampType};
 use model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
@@ -70,7 +70,7 @@ impl BatchInfo {
         })
     }
 
-    /// Returns the number of offsets of the batch. Compaction may have left fewer records.
+    /// Returns the number of offsets that the batch spans. Compaction may have left fewer records.
     pub fn offsets(&self) -> i64 {
         i64::from(self.last_offset_delta) + 1
     }

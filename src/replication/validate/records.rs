@@ -13,7 +13,8 @@ use super::{BatchInfo, Rules, TargetCompression, Validated, ValidationError};
 /// The maximum number of record errors in a response, so that a small request cannot cause a huge response.
 const MAX_RECORD_ERRORS: usize = 4096;
 
-/// Validates the records of `batch`, which is all of `bytes`, and converts the batch where Kafka does.
+/// Validates the records of `batch`, which spans all of `bytes`. Rebuilds the batch or updates its timestamp fields in
+/// the same cases as Kafka.
 pub(super) fn validate(
     bytes: &Bytes,
     batch: &Batch<'_>,
@@ -23,7 +24,7 @@ pub(super) fn validate(
     let source = batch.compression().map_err(error_of)?;
     let (codec, level) = match rules.compression {
         TargetCompression::Producer => (source, None),
-        // Markers are never compressed.
+        // Leave control batches uncompressed, whatever the topic's codec.
         TargetCompression::Codec { .. } if source == Compression::None && batch.is_control() => (source, None),
         TargetCompression::Codec { codec, level } => (codec, level),
     };
@@ -31,7 +32,8 @@ pub(super) fn validate(
     for_each_partial_record(batch, rules.max_decompressed_bytes, |record| validator.record(&record))
         .map_err(error_of)?;
     let uncompressed = source == Compression::None && codec == Compression::None;
-    // Kafka checks the offsets of records only where the source or the target is compressed.
+    // Rebuild the batch to change its codec, or to renumber records whose offsets are not consecutive. As in Kafka, the
+    // offsets are ignored if the batch is uncompressed and stays so.
     let rebuild = codec != source || (!uncompressed && !validator.offsets_in_order);
     let largest = validator.finish()?;
     let append_time = (rules.timestamp_type == TimestampType::LogAppendTime).then_some(now);
@@ -92,7 +94,7 @@ impl<'a> RecordValidator<'a> {
             rules,
             now,
             max_record_bytes: match batch.compression() {
-                // Uncompressed records are already limited by `max.message.bytes`.
+                // Set no limit for uncompressed records, because `max.message.bytes` already bounds them.
                 Ok(Compression::None) | Err(_) => usize::MAX,
                 Ok(_) => rules.max_decompressed_record_bytes,
             },
@@ -160,7 +162,7 @@ impl<'a> RecordValidator<'a> {
             return Ok(LargestTimestamp { max_timestamp, offset_of_max_timestamp });
         }
         let code = if self.bad_timestamp { ErrorCode::InvalidTimestamp } else { ErrorCode::InvalidRecord };
-        // Some producers show only this message, so it contains the first record error.
+        // Include the first record error in the partition's error message, because some producers show nothing else.
         let first = self.errors.first().and_then(|(index, message)| Some((index, message.as_deref()?)));
         let message = match first {
             Some((index, message)) => format!("{} invalid records; record {index}: {message}", self.invalid_records),

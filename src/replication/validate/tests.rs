@@ -42,7 +42,7 @@ fn code(bytes: &[u8], rules: &Rules) -> ErrorCode {
 }
 
 #[test]
-fn invalid_headers_of_clients_are_rejected() {
+fn client_batches_with_invalid_headers_are_rejected() {
     use ErrorCode::*;
     let producer = |id: i64, epoch: i16, sequence: i32| {
         let (producer_id, producer_epoch, base_sequence) = (ProducerId(id), ProducerEpoch(epoch), Sequence(sequence));
@@ -52,11 +52,11 @@ fn invalid_headers_of_clients_are_rejected() {
     *flipped.last_mut().unwrap() ^= 1;
     let table: &[(&str, Vec<u8>, ErrorCode)] = &[
         ("good", good(), None),
-        ("nothing", vec![], InvalidRecord),
+        ("no bytes", vec![], InvalidRecord),
         ("truncated", good()[..70].to_vec(), InvalidRecord),
         ("truncated in the length", good()[..11].to_vec(), InvalidRecord),
         ("two batches", [good(), good()].concat(), InvalidRecord),
-        ("one and a half", [&good(), &good()[..70]].concat(), None),
+        ("one and a half batches", [&good(), &good()[..70]].concat(), None),
         ("followed by an invalid length", [good(), vec![0; 20]].concat(), CorruptMessage),
         ("followed by the start of a batch of an old format", [good(), vec![1; 30]].concat(), None),
         ("followed by the start of a batch of an unknown format", [good(), vec![9; 30]].concat(), CorruptMessage),
@@ -108,7 +108,7 @@ fn size_limits_and_codecs_are_checked() {
     let short = Rules { max_decompressed_record_bytes: 2, ..rules.clone() };
     assert_eq!(code(&compressed(Compression::Lz4), &short), ErrorCode::InvalidRecord);
     assert_eq!(code(&good(), &short), ErrorCode::None, "the limit should apply to compressed records only");
-    // A batch can become too large with another codec.
+    // The size limit also applies after a change of codec: this gzip batch exceeds it only when uncompressed.
     let rebuilt = Rules {
         compression: TargetCompression::Codec { codec: Compression::None, level: None },
         max_message_bytes: 400,
@@ -172,8 +172,8 @@ fn valid_batches_are_returned_unchanged() {
         let bytes = Bytes::from([compressed(codec), good()[..30].to_vec()].concat());
         for compression in [TargetCompression::Producer, TargetCompression::Codec { codec, level: Some(9) }] {
             let validated = validate(&bytes, &Rules { compression, ..Rules::default() }, NOW).unwrap();
-            assert_eq!(validated.bytes.as_ptr(), bytes.as_ptr(), "the bytes are not copied");
-            assert_eq!(validated.bytes.len(), bytes.len() - 30, "an incomplete batch at the end is dropped");
+            assert_eq!(validated.bytes.as_ptr(), bytes.as_ptr(), "the bytes should not be copied");
+            assert_eq!(validated.bytes.len(), bytes.len() - 30, "an incomplete batch at the end should be dropped");
             assert_eq!((validated.offsets, validated.max_timestamp), (3, NOW.plus_ms(5)));
             assert_eq!((validated.append_time, validated.batches.len()), (Timestamp::NONE, 1));
             let info = &validated.batches[0];
@@ -205,7 +205,7 @@ fn a_wrong_max_timestamp_is_corrected() {
 }
 
 #[test]
-fn another_codec_rebuilds_the_batch() {
+fn a_batch_is_rebuilt_if_the_topic_has_another_codec() {
     let settings = BatchSettings {
         producer_id: ProducerId(5),
         producer_epoch: ProducerEpoch(1),
@@ -251,7 +251,7 @@ fn transaction_markers_are_not_converted() {
     let rules = Rules { origin: AppendOrigin::Coordinator, compression: zstd, ..Rules::default() };
     let validated = validate(&bytes, &rules, NOW).unwrap();
     assert_eq!((&validated.bytes, validated.batches[0].marker), (&bytes, Some(marker)));
-    assert_eq!(code(&bytes, &Rules::default()), ErrorCode::InvalidRecord, "clients may not append markers");
+    assert_eq!(code(&bytes, &Rules::default()), ErrorCode::InvalidRecord, "a client's marker should be rejected");
 }
 
 #[test]

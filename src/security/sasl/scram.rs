@@ -42,7 +42,7 @@ impl ScramServer {
 
     fn first(&mut self, message: &str, credentials: &impl Credentials) -> Result<Evaluation, SaslError> {
         let first = ClientFirst::parse(message).ok_or(SaslError::InvalidCredentials)?;
-        // With `tokenauth=true`, the user name is a delegation token id.
+        // With `tokenauth=true`, the user name is a delegation token id, so look up the token's credential.
         let is_token = first.extensions.clone().any(|extension| extension.eq_ignore_ascii_case("tokenauth=true"));
         let found = match is_token {
             true => credentials.delegation_token(self.mechanism, &first.user),

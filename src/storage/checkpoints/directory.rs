@@ -34,7 +34,7 @@ pub struct Limit {
 }
 
 impl DirCheckpoints {
-    /// Returns the checkpoints of `dir`; none has been read yet.
+    /// Creates an instance for `dir` without reading any file.
     pub fn new(dir: PathBuf) -> Self {
         Self { dir, on_disk: Mutex::default(), limits: Mutex::default() }
     }
@@ -95,7 +95,7 @@ impl DirCheckpoints {
         let mut limits = self.limits.lock();
         for name in ALL {
             let Some(known) = on_disk.get_mut(name) else { continue };
-            // `known` changes only after the write: if that fails, the next call must write the file again.
+            // Lower a copy, and update `known` only after the write, so that the next call retries a failed write.
             let mut lowered = None;
             for (at, limit) in &*limits {
                 let max_offset = if name == RECOVERY_POINT { limit.recovery_point } else { limit.end };

@@ -1,4 +1,5 @@
-//! Appends batches with a single write. A leader replaces only the first 16 bytes of each validated batch.
+//! Appends batches with a single write. A leader rewrites only the first 16 bytes of each validated batch, to set the
+//! base offset and the leader epoch.
 
 use std::io::{self, IoSlice};
 use std::sync::atomic::Ordering;

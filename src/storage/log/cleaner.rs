@@ -8,7 +8,7 @@
 //! 2. `Copy` rewrites all segments up to the end of the offset map without the superseded records, merges small
 //!    segments, and swaps the new segments in.
 //!
-//! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. Aborts are safe.
+//! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
 
 mod group;
 mod offset_map;
@@ -162,7 +162,7 @@ impl Log {
     /// # Errors
     /// The disk failed, or a segment was deleted meanwhile.
     pub fn cleanable(&self, now: Timestamp) -> io::Result<CleanableRange> {
-        // Read the generation first, so that any later truncation invalidates the range.
+        // A truncation bumps the generation. Read the generation first, so that later truncations invalidate the range.
         let generation = self.cleaning_generation();
         let segments = self.segments.read().clone();
         let config = self.config();
@@ -232,7 +232,7 @@ impl Log {
             return None;
         }
         let generation = range.generation;
-        // A pause or a truncation that comes later increments the generation, and so aborts this compaction.
+        // Give up if a pause or truncation has already happened. A later one bumps the generation, which `step` checks.
         if self.cleaning_paused.load(Ordering::Acquire) || self.is_aborted(generation) {
             self.cleaning.store(false, Ordering::Release);
             return None;
@@ -432,7 +432,7 @@ impl Cleaning {
         self.stats.bytes_written += written;
         if reading.is_over() {
             group.at += 1;
-            // Releases the memory that a large batch needed.
+            // Shrink the buffer, in case a large batch made it grow.
             self.buffer.truncate(self.cleaner_config.buffer_bytes);
             self.buffer.shrink_to_fit();
         } else {
@@ -486,13 +486,13 @@ impl SegmentGroup {
 
 impl Drop for Cleaning {
     fn drop(&mut self) {
-        // Removes unfinished files before another compaction can create new ones.
+        // Drop the current stage, which removes its unfinished files, before another compaction can create new ones.
         self.stage = Stage::Copy { left: VecDeque::new(), group: None };
         self.log.cleaning.store(false, Ordering::Release);
     }
 }
 
-/// Checks the CRC of a batch. Rewriting a corrupt batch would give it a valid checksum.
+/// Checks the CRC of a batch, because rewriting a corrupt batch would hide the damage behind a valid checksum.
 fn checked<'a>(batch: Result<Batch<'a>, BatchError>) -> Result<Batch<'a>, CleanError> {
     let batch = batch?;
     batch.check_crc().map_err(|error| {

@@ -14,7 +14,7 @@ use super::{AppendError, Log, ReadError, StorageError};
 /// The result of a copy step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyStep {
-    /// This many bytes were copied, or the future log was truncated (0). Call again.
+    /// The number of bytes copied; 0 if the future log was truncated instead. Call again.
     Copied(u64),
     /// The future log has all records of the current one.
     CaughtUp,
@@ -135,7 +135,8 @@ impl Log {
     fn append_copy(&self, bytes: &[u8], now: Timestamp) -> Result<CopyStep, CopyError> {
         let any = LeaderEpoch(i32::MAX);
         let appended = match self.append_as_follower(bytes, any, now) {
-            // An empty future log starts at the first batch's base offset, which may be below the log start offset.
+            // The first batch may begin below the log start offset. Restart the empty future log at that batch's base
+            // offset, and append again.
             Err(AppendError::OutOfOrder { offset, end }) if self.start_offset() == end && offset < end => {
                 self.truncate_fully_and_start_at(offset, now).map_err(CopyError::Future)?;
                 self.append_as_follower(bytes, any, now)

@@ -63,7 +63,7 @@ impl PartitionDir {
         open(dir.join(name))
     }
 
-    /// Renames the directory. No file is opened meanwhile.
+    /// Renames the directory. Calls to `open` wait until the rename is done.
     pub(super) fn rename(&self, to: PathBuf) -> io::Result<()> {
         let mut dir = self.0.write();
         host::fs::rename(&*dir, &to)?;
@@ -86,7 +86,7 @@ pub(super) fn remove_if_there(path: &Path) -> io::Result<bool> {
 pub(super) struct DeletedFiles(Vec<(String, Timestamp)>);
 
 impl DeletedFiles {
-    /// Renames a file to `.deleted`, if it exists, for removal at `due`.
+    /// If the file exists, appends `.deleted` to its name and schedules it for removal at `due`.
     pub(super) fn add(&mut self, partition_dir: &PartitionDir, name: &str, due: Timestamp) -> io::Result<()> {
         let to = format!("{name}{DELETED}");
         match host::fs::rename(partition_dir.path(name), partition_dir.path(&to)) {

@@ -54,7 +54,7 @@ impl Log {
     }
 
     /// Syncs the sealed segments; returns whether any was unsynced. A roll does not sync, so a background thread calls
-    /// this (`flush-log`). As a result, only the newest segments are at risk in a crash and need recovery.
+    /// this (Kafka's `flush-log` task). As a result, only the newest segments are at risk in a crash and need recovery.
     pub fn flush_sealed(&self) -> Result<bool, StorageError> {
         let has_unflushed = self.has_unflushed_segments();
         if has_unflushed {
@@ -91,8 +91,8 @@ impl Log {
     pub(super) fn flush_held(&self, writer: MutexGuard<'_, Writer>, upto: Offset) -> Result<(), StorageError> {
         // Release the writer lock, so that appends continue while this flush waits for its turn.
         drop(writer);
-        // A concurrent flush may be syncing files that this one depends on. It must finish before the recovery point
-        // moves.
+        // A concurrent flush may be syncing files that this one depends on, so wait for it to finish before the
+        // recovery point moves.
         let _flushing = self.flushing.lock();
         let mut writer = self.writer.lock();
         self.check(&writer)?;
@@ -103,7 +103,7 @@ impl Log {
         if upto <= from && !self.is_sealed_dirty.load(Ordering::Acquire) {
             return Ok(());
         }
-        // The leader epoch checkpoint may be stale, for example after recovery.
+        // Rewrite the leader epoch checkpoint if it is stale, for example after recovery.
         self.write_epochs_if_changed(&mut writer).map_err(|error| self.fail(error))?;
         let unsynced = writer.take_unsynced();
         let segments = self.unsynced_segments(from, upto);
@@ -114,7 +114,7 @@ impl Log {
         let synced = self.sync(&unsynced, &segments, log_end.base, &snapshots);
         let writer = self.writer.lock();
         if let Err(error) = synced {
-            // The files of a deleted log can disappear during the flush.
+            // If the log was closed meanwhile, do not report a disk failure: its files may have been deleted.
             return Err(if writer.closed { StorageError::Closed } else { self.fail(error) });
         }
         if self.truncations.load(Ordering::Acquire) == truncations {

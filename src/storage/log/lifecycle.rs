@@ -11,7 +11,7 @@ use super::{Log, StorageError, Writer, files};
 
 impl Log {
     /// Flushes everything, so that the next startup needs no recovery, and rejects appends from then on. Does nothing
-    /// if the log is closed.
+    /// if the log is already closed.
     pub fn close(&self) -> Result<(), StorageError> {
         let _flushing = self.flushing.lock();
         let mut guard = self.writer.lock();
@@ -30,8 +30,8 @@ impl Log {
         finished.map_err(|error| self.fail(error))
     }
 
-    /// Writes all files and syncs the unsynced ones, even without new records: the clean shutdown marker vouches for
-    /// every file.
+    /// Writes out the leader epochs, producer state and indexes, then syncs every unsynced file. This is needed even
+    /// without new records, because the startup after a clean shutdown trusts all files.
     fn finish(&self, writer: &mut Writer) -> io::Result<()> {
         let end = self.end_offset();
         self.write_epochs_if_changed(writer)?;

@@ -4,7 +4,7 @@ use model::Offset;
 
 use super::index::Entry;
 
-/// The last offset of a batch, and its position in the segment, in bytes.
+/// The last offset of a batch, and the byte position at which the batch starts in the segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OffsetEntry {
     pub(super) last_offset: Offset,

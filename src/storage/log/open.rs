@@ -78,7 +78,7 @@ impl Log {
     /// instead.
     ///
     /// `sibling` is the directory of another partition of the topic. Its `partition.metadata` has the same content and
-    /// is hard-linked, so only the first partition of a topic waits for the disk.
+    /// is hard-linked, so only the first partition of a topic has to write and sync that file.
     ///
     /// # Errors
     /// Like [`Log::open`]; also if the parent directory does not exist.
@@ -127,7 +127,7 @@ impl Log {
                 next_offset: loaded.end,
                 deleted_files: loaded.deleted_files,
                 last_flush: now,
-                // A clean shutdown has synced everything.
+                // After a clean shutdown, the directory's name and the leader epochs need no further sync.
                 unsynced: Unsynced { name: !options.clean, files: true, epochs: !options.clean },
                 is_limited: false,
                 closed: false,

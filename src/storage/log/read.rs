@@ -1,4 +1,4 @@
-//! Plans reads: finds the byte range in a segment file with the indexes and a few batch headers, without reading
+//! Plans reads: uses the indexes and a few batch headers to find the byte range in a segment file, without reading
 //! records.
 
 use std::io;
@@ -58,10 +58,10 @@ impl Slice {
 }
 
 impl Log {
-    /// Returns complete batches, from the one that contains `from` on, all below `upto`. That bound is the log end
-    /// offset, the high watermark or the last stable offset. The size is limited to `max_bytes`, but `min_one_batch`
-    /// always allows the first batch. In a gap left by compaction, the slice starts with the next batch. Empty if there
-    /// are no records.
+    /// Returns complete batches, starting with the one that contains `from` and ending below `upto`. That bound is the
+    /// log end offset, the high watermark or the last stable offset. The size is limited to `max_bytes`, but
+    /// `min_one_batch` always allows the first batch. In a gap left by compaction, the slice starts with the next
+    /// batch. Empty if there are no records.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `from` is below the log start offset or above the log end offset;
@@ -142,7 +142,8 @@ impl Log {
                 whole_batches(&segment, &file, first.position, first.position + max, limit)?
             };
             if next_offset <= from {
-                // Report corruption if the read makes no progress, or the client would repeat this fetch forever.
+                // Report corruption if the read makes no progress. Otherwise the client would repeat this fetch
+                // forever.
                 return Err(StorageError::Corrupt(format!("no batch follows offset {from}")).into());
             }
             let len = u32::try_from(end - first.position).unwrap_or(u32::MAX);

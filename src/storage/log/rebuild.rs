@@ -17,8 +17,8 @@ use super::segment::Segment;
 use super::{AbortedTxn, OpenError, scan};
 
 impl LogLoader<'_> {
-    /// Recovers a segment from its first byte on. Returns whether it has invalid bytes after the last valid batch,
-    /// which [`Segment::truncate_file`] removes.
+    /// Recovers a segment from its first byte on. Returns true if invalid bytes follow the last valid batch.
+    /// Call [`Segment::truncate_file`] to remove them.
     pub(super) fn recover_segment(
         &mut self,
         segment: &Arc<Segment>,
@@ -87,8 +87,8 @@ impl LogLoader<'_> {
         Ok((end, problem.or(stopped)))
     }
 
-    /// Adds the leader epoch of a batch. The batch overrides the checkpoint, which after a power cut can be stale and
-    /// still list truncated epochs.
+    /// Adds the leader epoch of a batch to the epoch cache. The batch takes precedence over `leader-epoch-checkpoint`,
+    /// which after a power cut can be stale and still list truncated epochs.
     fn note_epoch(&mut self, epoch: LeaderEpoch, first: Offset, last: Offset) {
         if epoch.0 >= 0 && self.epochs.latest_epoch().is_some_and(|latest| latest > epoch) {
             let stale = self.epochs.entries().find(|(known, start)| *known > epoch && *start <= last);

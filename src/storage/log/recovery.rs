@@ -26,7 +26,7 @@ pub(super) struct LoadedLog {
     pub(super) segments: Vec<Arc<Segment>>,
     pub(super) snapshots: Snapshots,
     pub(super) epochs: EpochCache,
-    /// `leader-epoch-checkpoint` is outdated.
+    /// True if `leader-epoch-checkpoint` is outdated.
     pub(super) epochs_changed: bool,
     pub(super) producers: Producers,
     pub(super) deleted_files: DeletedFiles,
@@ -168,7 +168,7 @@ impl<'a> LogLoader<'a> {
                 files::remove_if_there(&entry.path)?;
             }
         }
-        // The files are sorted by name, and so by base offset.
+        // No sorting is needed: the files are already in name order, which is also base offset order.
         logs.map(|(base, size)| self.segment(base, size)).collect()
     }
 
@@ -176,7 +176,7 @@ impl<'a> LogLoader<'a> {
         let offsets = load_index::<OffsetEntry>(self.partition_dir, base, INDEX)?;
         let times = load_index::<TimeEntry>(self.partition_dir, base, TIME_INDEX)?;
         let last_fits = |entry: OffsetEntry| entry.last_offset >= base && (1..size).contains(&entry.position);
-        // After a crash, Apache Kafka can leave a time index full of zeros.
+        // Check that the timestamps increase: after a crash, Apache Kafka can leave a time index full of zeros.
         let grows = |times: &Index<TimeEntry>| -> io::Result<bool> {
             let (first, last) = (times.first(&self.partition_dir.file(base, TIME_INDEX))?, times.last());
             let grows = first.zip(last).is_none_or(|(first, last)| first.timestamp < last.timestamp);

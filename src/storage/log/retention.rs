@@ -123,7 +123,7 @@ impl Log {
         Ok(count)
     }
 
-    /// Deletes the files of a segment that is no longer in the segment list, and its producer snapshot. They are
+    /// Deletes the files and the producer snapshot of a segment that is no longer in the segment list. All files are
     /// renamed first and removed later.
     pub(super) fn delete_segment(&self, writer: &mut Writer, segment: &Arc<Segment>, now: Timestamp) -> io::Result<()> {
         self.delete_segment_files(writer, segment, now)?;

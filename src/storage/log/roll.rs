@@ -37,7 +37,7 @@ impl Log {
             _ => now.ms_since(active.created),
         };
         let is_old = size > 0 && waited > config.max_segment_ms().saturating_sub(writer.roll_jitter_ms);
-        // The offset and time indexes store relative offsets in 31 bits.
+        // The offset and time indexes store relative offsets in 31 bits, so roll if that of `last` would not fit.
         let is_far = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_full = size > 0 && active.is_index_full(config.segment_index_bytes);
         if size + bytes > config.segment_bytes || is_old || is_full || is_far {
@@ -59,7 +59,8 @@ impl Log {
     }
 
     fn begin_segment(&self, writer: &mut Writer, old: &Arc<Segment>, base: Offset, now: Timestamp) -> io::Result<()> {
-        // Lower the recovery point on disk first: it must not cover a sealed segment with unsynced indexes.
+        // If the recovery point on disk has yet to be lowered, do that first. It must not cover `old`, which is about
+        // to be sealed with unsynced indexes.
         if std::mem::take(&mut writer.is_limited) {
             self.apply_checkpoint_limits()?;
         }

@@ -52,7 +52,7 @@ impl<'f> BatchHeaders<'f> {
     /// Starts with the batch at `position`, and ends at `limit`, where a batch must end. `base` is the segment's base
     /// offset.
     pub(super) fn new(file: &'f File, base: Offset, position: u64, limit: u64) -> Self {
-        // Indexes store relative offsets in 31 bits.
+        // Indexes store relative offsets in 31 bits, so no valid offset is more than `i32::MAX` above the base offset.
         let max_offset = Offset(base.0.saturating_add(i64::from(i32::MAX)));
         Self { file, min_offset: base, max_offset, position, limit, window: Vec::new(), window_at: 0 }
     }
@@ -150,7 +150,8 @@ pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Re
 /// Calls `visit` for each complete batch from `position` to `limit`, until `visit` returns `Break`. Returns the end
 /// position of the last batch for which `visit` returned `Continue`, and the error if the next batch is invalid.
 ///
-/// Checks the length and magic byte. Checking the CRC is up to `visit`, though a very large batch may fail it here.
+/// Checks the length and magic byte. Checking the CRC is up to `visit`, but this function also checks it before growing
+/// the buffer for a very large batch.
 pub(super) fn batches(
     file: &File,
     mut position: u64,
@@ -182,7 +183,7 @@ pub(super) fn batches(
             }
         }
         if position == start {
-            // The buffer is too small for this batch: read all of it, unless it ends after the limit.
+            // The buffer is too small for this batch: grow it, unless the batch ends after the limit.
             let needed = buffer.get(8..LOG_OVERHEAD).and_then(|b| b.first_chunk()).map(|b| i32::from_be_bytes(*b));
             let needed = needed.and_then(|len| u64::try_from(len).ok()).map(|len| len + LOG_OVERHEAD as u64);
             match needed {

@@ -32,8 +32,8 @@ pub(super) struct Segment {
     times: RwLock<Index<TimeEntry>>,
     max_timestamp_so_far: Mutex<TimeEntry>,
     has_txns: AtomicBool,
-    /// Some files are unsynced. The active segment stays dirty after a flush, which syncs its records but not its
-    /// indexes.
+    /// True if some files are unsynced. The active segment stays dirty after a flush, which syncs its records but not
+    /// its indexes.
     is_dirty: AtomicBool,
     pub(super) created: Timestamp,
     /// The largest timestamp of the first batch; `UNKNOWN` until it is needed.
@@ -220,7 +220,8 @@ impl Segment {
             return Ok(None);
         }
         let first = match self.headers(&*self.file_uncached()?, 0, self.size()).next() {
-            // A corrupt first batch must not block appends. `segment.ms` then counts from when the segment was opened.
+            // Treat a corrupt first batch as having no timestamp, so that it does not block appends. `segment.ms` then
+            // counts from when the segment was opened.
             Err(error) if is_corruption(&error) => Some(Timestamp::NONE),
             header => header?.map(|header| header.max_timestamp),
         };
@@ -329,7 +330,7 @@ impl Segment {
     pub(super) fn position_before(&self, offset: Offset) -> io::Result<u64> {
         match self.entry_before(offset)? {
             Some(entry) if entry.position >= self.size() => {
-                let message = format!("the index entry for offset {offset} points after the end of the segment");
+                let message = format!("the index entry for offset {offset} points past the end of the segment");
                 Err(io::Error::new(io::ErrorKind::InvalidData, message))
             }
             entry => Ok(entry.map_or(0, |entry| entry.position)),
@@ -412,8 +413,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes unused preallocated space. Goes by the file's length, since `preallocate` may have changed after the
-    /// segment was created.
+    /// Removes unused preallocated space. Checks the file's length rather than `preallocate`, which may have changed
+    /// after the segment was created.
     pub(super) fn trim(&self) -> io::Result<()> {
         if self.file_uncached()?.len()? > self.size() { self.truncate_file() } else { Ok(()) }
     }

@@ -1,4 +1,4 @@
-//! The files of a segment, whose names change while readers use them.
+//! The files of a segment. They can be renamed while readers use them.
 //!
 //! A compacted segment can take over the file names of the one it replaces. Readers of the old segment must never open
 //! the new files by mistake.
@@ -101,7 +101,7 @@ impl SegmentFiles {
         for (from, to) in Self::names(self.base, from).iter().zip(Self::names(self.base, to)) {
             match host::fs::rename(self.partition_dir.path(from), self.partition_dir.path(&to)) {
                 Ok(()) => moved.push(to),
-                // Only segments with aborted transactions have a `.txnindex`.
+                // Skip a missing file: only segments with aborted transactions have a `.txnindex`.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }

@@ -17,7 +17,7 @@ impl Log {
         self.cleaning_generation.load(Ordering::Acquire)
     }
 
-    /// Returns whether a compaction of this generation is aborted.
+    /// Returns whether a compaction that started in `generation` has been aborted.
     pub(super) fn is_aborted(&self, generation: u64) -> bool {
         self.cleaning_generation() != generation
     }
@@ -28,7 +28,7 @@ impl Log {
     }
 
     /// Replaces `old`, a sequence of segments, by `new`, whose files are synced and end with `.cleaned`. Returns false
-    /// if the compaction was aborted. Readers of the old segments continue.
+    /// if the compaction was aborted. Reads in progress on the old segments are not interrupted.
     ///
     /// A crash leaves the old segments, or a state from which the next startup completes the swap (`LogLoader`). To
     /// guarantee this, all files of the new segments are renamed to `.swap`, last segment first, before any old segment

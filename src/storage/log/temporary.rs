@@ -20,11 +20,13 @@ pub(super) fn tidy(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
     let found = files_in(dir)?;
     let base = |entry: &DirEntryInfo| files::parse(&entry.name).map_or(Offset::NONE, |(base, _)| base);
     let cleaned = found.iter().filter(|entry| entry.name.ends_with(CLEANED));
-    // `.swap` files at or after the first `.cleaned` file belong to an incomplete swap.
+    // Find the lowest base offset of a `.cleaned` file: `.swap` files at or after that offset belong to an incomplete
+    // swap.
     let unfinished = cleaned.map(base).min().unwrap_or(Offset(i64::MAX));
     let (mut changed, mut replaced) = (false, Offset(i64::MAX)..Offset(i64::MIN));
     let is_unfinished = |entry: &DirEntryInfo| entry.name.ends_with(SWAP) && base(entry) >= unfinished;
-    // The `.cleaned` files mark the swap as incomplete, so they are removed last.
+    // Remove those `.swap` files first. Without the `.cleaned` files, they would look like a complete swap after a
+    // crash.
     for entry in found.iter().filter(|entry| is_unfinished(entry)) {
         files::remove_if_there(&entry.path)?;
     }

@@ -1,4 +1,4 @@
-//! Truncates a follower's log where it diverges from its leader's, or completely (`UnifiedLog.truncateTo`).
+//! Truncates a follower's log, either completely or where it diverges from the leader's log (`UnifiedLog.truncateTo`).
 
 use std::io;
 use std::sync::Arc;
@@ -57,7 +57,8 @@ impl Log {
             self.delete_segment(writer, segment, now)?;
         }
         let Some(active) = self.active() else { return Ok(()) };
-        // Records appended to the new active segment will need compaction (`maybeTruncateCheckpoint`).
+        // Lower the cleaner checkpoint, so that records appended to the new active segment get compacted
+        // (`maybeTruncateCheckpoint`).
         self.lower_cleaner_checkpoint(active.base);
         // Lower the high watermark before removing records, so that consumers stop at the new end.
         self.high_watermark.fetch_min(end.0, Ordering::AcqRel);

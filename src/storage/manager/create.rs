@@ -136,8 +136,8 @@ impl LogManager {
                 Some(found) if found != spec.topic_id && dir.is_online() => {
                     return Err(CreateError::OtherTopic { at: at.clone(), found, expected: spec.topic_id });
                 }
-                // The log of a deleted topic, in an offline directory. It becomes a stray log when the directory is
-                // back.
+                // Ignore the log of a deleted topic in an offline directory. It becomes a stray log when the directory
+                // is back online.
                 Some(found) if found != spec.topic_id => {}
                 _ if dir.is_online() => return Ok(Some(log.clone())),
                 _ => return Err(CreateError::Offline(at.clone())),
@@ -149,12 +149,12 @@ impl LogManager {
         let copy = self.future_logs.read().get(at).map(|hosted| hosted.log.topic_id());
         match copy {
             None => Ok(None),
-            // A future log of a deleted topic with the same name.
+            // Discard a future log left over from a deleted topic with the same name.
             Some(Some(other)) if other != spec.topic_id => {
                 self.discard_future_log_locked(at);
                 Ok(None)
             }
-            // The current log is in an offline directory.
+            // Only the future log was found, so the current log is in an offline directory. Do not create another.
             Some(_) => Err(CreateError::Offline(at.clone())),
         }
     }
@@ -174,10 +174,11 @@ impl LogManager {
     /// Chooses the directory for a new log, and increments its entry in `counts`. Returns `None` if the log may exist
     /// in an offline directory, or no directory is online.
     fn choose_dir(&self, spec: &LogSpec, counts: &mut [usize]) -> Option<Arc<LogDir>> {
-        // The first hundred ids are reserved, for example for a lost directory.
+        // Ignore directory ids below 100. They are reserved, for example to mark a lost directory.
         let assigned = spec.assigned.filter(|id| id.0.as_u128() >= 100);
         let assigned_dir = assigned.and_then(|id| self.dirs().find(|dir| dir.is_online() && dir.id() == id));
-        // The log may exist in an offline directory, unless the metadata has never assigned it a directory.
+        // Do not create a log that may exist in an offline directory. A log that was never assigned a directory is
+        // taken to be new.
         let may_exist = spec.assigned.is_some_and(|id| id != DirectoryId::UNASSIGNED_DIR);
         if assigned_dir.is_none() && may_exist && self.has_offline() {
             return None;
@@ -194,7 +195,7 @@ impl LogManager {
     /// Creates logs in parallel. Returns the specs whose directory failed, with their result indexes, for a retry in
     /// another directory.
     fn create_all(&self, jobs: Vec<Job>, results: &mut Results) -> Vec<(usize, LogSpec)> {
-        // The first log of each topic creates the `partition.metadata` that the other logs hard-link to.
+        // Create one log per topic and directory first, so that the others can hard-link to its `partition.metadata`.
         let mut first: ByTopic<PathBuf> = BTreeMap::new();
         let (mut ahead, mut others) = (Vec::new(), Vec::new());
         for job in jobs {

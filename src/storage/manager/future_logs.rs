@@ -3,9 +3,9 @@
 //! `create_future_log` creates the copy. Once it has caught up, `replace_current_with_future_log` makes it the current
 //! log; `discard_future_log` cancels the move.
 //!
-//! The replacement first renames the current log's directory to `-delete`, then the future log's directory to the
-//! partition's name. So there are never two current logs. If a future log has no current log at startup, the
-//! replacement is completed, as Apache Kafka does (`recoverAbandonedFutureLogs`).
+//! The replacement first gives the current log's directory the suffix `-delete`, then renames the future log's
+//! directory to the partition's name. So there are never two current logs. If a future log has no current log at
+//! startup, the replacement is completed, as Apache Kafka does (`recoverAbandonedFutureLogs`).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const MAX_PREFERRED_DIRS: usize = 50_000;
 /// Why the current log was not replaced. Nothing has changed, except that a directory may have failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplaceError {
-    /// One of the two logs was deleted, or its directory is offline.
+    /// The current or the future log was deleted, or its directory is offline.
     #[error("one of the two logs is gone or offline")]
     Gone,
     /// A disk failed; its directory is offline now.
@@ -106,7 +106,7 @@ impl LogManager {
         }
     }
 
-    /// Schedules the removal of a log that was renamed to `-delete`, and marks the checkpoints for a rewrite.
+    /// Schedules the removal of a log that already has the suffix `-delete`, and marks the checkpoints as stale.
     pub(super) fn schedule_deletion(&self, path: PathBuf, Hosted { log, dir }: Hosted) {
         self.schedule_path_deletion(path, Some(log), dir);
     }
@@ -163,8 +163,8 @@ impl LogManager {
         }
     }
 
-    /// Writes the log start offsets of a directory. Call it before a future log there is promoted, so that deleted
-    /// records do not reappear after a crash.
+    /// Checkpoints the log start offsets of `dir`. Call it before a future log in `dir` replaces the current log, so
+    /// that deleted records do not reappear after a crash.
     pub fn write_log_start_checkpoint(&self, dir: &Arc<LogDir>) {
         let _ = self.write_checkpoint(dir, checkpoints::LOG_START);
     }

@@ -70,8 +70,8 @@ impl LogManager {
         self.write_cleaner_checkpoints();
         self.write_stale_checkpoints();
         if retention {
-            // Retention of compacted logs is the cleaner's task, since a compaction may be reading the segments. Future
-            // logs only drop segments below the log start offset, which they copy from the current log.
+            // Skip compacted logs: the cleaner applies their retention, since a compaction may be reading the segments.
+            // Future logs only drop segments below the log start offset, which they copy from the current log.
             self.for_each_log(|log, is_future| match () {
                 () if is_future => log.delete_before_start(now).map(drop),
                 () if log.config().compact => Ok(()),
@@ -120,8 +120,8 @@ impl LogManager {
         });
     }
 
-    /// Calls `work` for each log in an online directory; the second argument is true for future logs. A disk failure
-    /// takes the affected directory offline.
+    /// Calls `work` for each log in an online directory; the second argument of `work` is true for future logs. A disk
+    /// failure takes the affected directory offline.
     fn for_each_log(&self, work: impl Fn(&crate::log::Log, bool) -> Result<(), StorageError>) {
         let (current, future_logs) = (self.all_hosted(), self.all_future_logs());
         let all = current.iter().map(|it| (it, false)).chain(future_logs.iter().map(|it| (it, true)));

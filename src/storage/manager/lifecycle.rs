@@ -15,7 +15,7 @@ impl LogManager {
     /// after `log.segment.delete.delay.ms`. Returns false if there is no log.
     pub fn delete(&self, at: &TopicPartition) -> Result<bool, CreateError> {
         let _lock = self.creation_or_deletion.lock();
-        // The preferred directory must not apply to a later topic of the same name.
+        // Forget the partition's preferred log directory, so that it does not apply to a later topic of the same name.
         self.preferred_dirs.lock().remove(at);
         self.discard_future_log_locked(at);
         let Some(hosted) = self.logs.read().get(at).cloned() else { return Ok(self.delete_unopened(at)) };
@@ -102,7 +102,7 @@ impl LogManager {
     pub(super) fn write_checkpoint(&self, dir: &Arc<LogDir>, name: &'static str) -> Result<(), ()> {
         let Some(directory) = self.directory(dir) else { return Ok(()) };
         let offsets = |on_disk: &Offsets| -> Offsets {
-            // Logs that could not be opened keep their entries, which apply again after a repair.
+            // Keep the existing entries of logs that could not be opened: they are needed once those logs are repaired.
             let mut offsets: Offsets =
                 self.unopened.lock().keys().filter_map(|at| Some((at.clone(), *on_disk.get(at)?))).collect();
             let (logs, future_logs) = (self.logs.read(), self.future_logs.read());

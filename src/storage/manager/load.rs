@@ -139,7 +139,8 @@ impl LogManager {
             let is_here = |at: &TopicPartition| {
                 [logs.get(at), future_logs.get(at)].into_iter().flatten().any(|it| Arc::ptr_eq(&it.dir, &directory.dir))
             };
-            // Drop the checkpoint entries of missing logs, so that they never apply to a new log of the same name.
+            // If the checkpoints have entries for missing logs, mark them for rewriting. Otherwise those entries could
+            // apply to a new log of the same name.
             if !checkpoints.all().all(is_here) {
                 self.mark_checkpoints_stale(&directory.dir);
             }
@@ -307,7 +308,7 @@ fn mark_stray(job: &Job<'_>) -> std::io::Result<()> {
     let to = job.directory.dir.path().join(names::stray(&job.at));
     host::fs::rename(&job.path, &to)?;
     host::fs::sync_dir(job.directory.dir.path())?;
-    tracing::warn!(partition = %job.at, to = %to.display(), "not assigned to this broker: renamed to stray");
+    tracing::warn!(partition = %job.at, to = %to.display(), "renamed an unassigned replica's log to stray");
     Ok(())
 }
 

@@ -26,7 +26,7 @@ pub(crate) enum DirKind {
 /// Parses the name of a directory.
 pub(crate) fn parse(name: &str) -> DirKind {
     for suffix in [DELETED, STRAY, FUTURE] {
-        // The suffix only counts after a unique id: a topic can be named "my-delete".
+        // Accept the suffix only in a name of the form `TOPIC-PARTITION.ID-SUFFIX`.
         let at = name.strip_suffix(suffix).and_then(|rest| partition(rest.rsplit_once('.')?.0));
         match at {
             None => {}

@@ -29,14 +29,14 @@ pub(super) fn check(dir: &Path) -> io::Result<(LogCheck, Offset)> {
         Some((base, "log")) => Some((base, entry.path.clone(), entry.len)),
         _ => None,
     };
-    // The entries are sorted by name, and so by base offset.
+    // No need to sort the segments: `list_dir` sorts by name, and therefore by base offset.
     let segments: Vec<_> = entries.iter().filter_map(logs).collect();
     let mut at = Position { next: segments.first().map_or(Offset(0), |(base, ..)| *base), epoch: LeaderEpoch(-1) };
     for (number, (base, path, len)) in segments.iter().enumerate() {
         if *base < at.next {
             check
                 .problems
-                .push(problem(path, format!("it starts at {base}, but the segment before ends at {}", at.next)));
+                .push(problem(path, format!("it starts at {base}, but the previous segment ends at {}", at.next)));
         }
         at.next = *base;
         let is_last = number + 1 == segments.len();
@@ -66,7 +66,7 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
         }
         if first < at.next || batch.last_offset() < first {
             let message =
-                format!("the batch at position {position} has the offset {first}, expected {} or more", at.next);
+                format!("the batch at position {position} has base offset {first}, expected {} or more", at.next);
             problems.push(problem(path, message));
         }
         if batch.leader_epoch() < at.epoch {
@@ -79,8 +79,8 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
                 false => drop(wrong_entry.get_or_insert((*offset, *of_entry))),
             }
         }
-        // An entry's offset may belong to a later batch. Before version 4, Apache Kafka paired the last offset of an
-        // append with the position of the append's first batch.
+        // Check an index entry's offset only on reaching the batch that contains it, which may come after the entry's
+        // position: before 4.0, Apache Kafka paired the last offset of an append with the position of its first batch.
         if let Some(entry) = expected.take_if(|(offset, _)| *offset <= batch.last_offset())
             && entry.0 != batch.last_offset()
         {
@@ -131,7 +131,7 @@ fn other(entry: &DirEntryInfo, end: Offset) -> io::Result<Option<Problem>> {
         let producers = Producers::from_snapshot(&host::fs::read(path)?, offset, Timestamp(0), i64::MAX);
         return Ok(producers.err().map(|error| problem(path, error)));
     }
-    // A KRaft metadata snapshot.
+    // A `.checkpoint` file is a KRaft metadata snapshot: check the CRC of each batch.
     if entry.name.ends_with(".checkpoint") {
         let mut invalid = None;
         let (end, error) = inspect::for_each_batch(path, |position, batch| {

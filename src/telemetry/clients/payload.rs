@@ -39,7 +39,7 @@ pub(super) struct DataPoint {
     pub(super) is_increment: bool,
 }
 
-/// Returns the codec with this id.
+/// Returns the compression codec with this id.
 pub(super) fn codec(id: i8) -> Option<Compression> {
     let codecs = [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
     codecs.get(usize::try_from(id).ok()?).copied()
@@ -52,7 +52,7 @@ pub(super) fn decode(push: Push<'_>) -> Option<Vec<DataPoint>> {
         codec => Cow::Owned(decompress(codec, push.metrics, push.max_bytes.saturating_mul(MAX_EXPANSION)).ok()?),
     };
     let mut points = Vec::new();
-    // `MetricsData.resource_metrics`, `ResourceMetrics.scope_metrics` and `ScopeMetrics.metrics`.
+    // Descend through `MetricsData.resource_metrics`, `ResourceMetrics.scope_metrics` and `ScopeMetrics.metrics`.
     for_each_message(&payload, 1, |resource| {
         for_each_message(resource, 2, |scope| for_each_message(scope, 2, |metric| read_metric(metric, &mut points)))
     })?;

@@ -8,20 +8,20 @@ use regex::Regex;
 pub struct ClientInfo {
     /// `client.id`.
     pub client_id: String,
-    /// The name of its software, from ApiVersions.
+    /// The name of the client's software, from ApiVersions.
     pub software_name: String,
-    /// The version of its software.
+    /// The version of the client's software.
     pub software_version: String,
-    /// Its address.
+    /// The client's source address.
     pub address: String,
-    /// The port of its connection.
+    /// The client's source port.
     pub port: u16,
 }
 
-/// A subscription.
+/// A subscription: which clients push which metrics, and how often.
 #[derive(Clone, Debug)]
 pub struct Subscription {
-    /// `metrics`: prefixes, or `*` for all.
+    /// `metrics`: prefixes of metric names, or `*` for all metrics.
     pub metrics: Vec<String>,
     /// `interval.ms`: the time between two pushes.
     pub interval_ms: i32,

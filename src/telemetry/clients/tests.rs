@@ -32,7 +32,7 @@ fn field(number: u8, content: &[u8]) -> Vec<u8> {
     field
 }
 
-/// Returns a payload with metrics.
+/// Wraps encoded metrics in an OTLP `MetricsData` message, the payload of PushTelemetry.
 fn payload(metrics: &[u8]) -> Vec<u8> {
     field(1, &field(2, metrics))
 }
@@ -103,7 +103,7 @@ fn a_push_is_validated_as_in_apache_kafka() {
     assert_eq!(outcome(|push| push.metrics = &[0xff; 4]), Some(ErrorCode::InvalidRecord));
     assert_eq!(telemetry.push(Uuid::ZERO, info(), good, now), Err(ErrorCode::InvalidRequest));
     assert_eq!(telemetry.push(ID, info(), good, now), Ok(()));
-    assert_eq!(telemetry.push(ID, info(), good, now), Err(ErrorCode::InvalidRequest), "no push should follow the last");
+    assert_eq!(telemetry.push(ID, info(), good, now), Err(ErrorCode::InvalidRequest), "termination should be final");
 }
 
 #[test]

@@ -140,7 +140,7 @@ async fn change(cluster: &mut Cluster, args: &ChangeArgs, kind: UpgradeType) -> 
         .with_feature_updates(levels.iter().map(update).collect())
         .with_validate_only(args.dry_run);
     let response = cluster.call(&request).await?;
-    // The update is atomic, so the top-level error applies to all features.
+    // The update is atomic, so check only the top-level error, which applies to all features.
     error::check(response.error_code, response.error_message.as_deref())?;
     let mut changes = Changes::new(args.dry_run);
     for (name, level) in &levels {

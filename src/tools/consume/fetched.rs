@@ -35,7 +35,7 @@ impl Fetched {
         let mut aborted = AbortedTransactions::new(aborted);
         for batch in Batches::new(&records) {
             let batch = match batch {
-                // The broker may truncate the last batch at the fetch size limit.
+                // Ignore a partial last batch: the broker may cut it off at the fetch size limit.
                 Err(BatchError::Truncated) => break,
                 batch => batch.map_err(|error| damaged(&partition, error))?,
             };

@@ -144,7 +144,7 @@ impl Fetcher {
         }
         self.send().await?;
         let Some(event) = self.tasks.join_next().await else {
-            // No partition has a leader, or no leader accepts connections.
+            // No request could be sent, so back off: no partition has a leader, or no leader accepts connections.
             host::task::sleep(RETRY_INTERVAL).await;
             return Ok(Progress::Continues);
         };
@@ -290,7 +290,7 @@ impl Fetcher {
             for batch in Batches::new(&records) {
                 match batch {
                     Ok(batch) => partition.next_offset = batch.next_offset().0.max(start),
-                    // The broker may truncate the last batch at the fetch size limit.
+                    // The fetch size limit may cut off the last batch. Leave that batch for the next fetch.
                     Err(BatchError::Truncated) => break,
                     Err(error) => return Err(damaged(&key, error)),
                 }
@@ -309,7 +309,7 @@ impl Fetcher {
         Ok(fetched)
     }
 
-    /// Returns the name of a topic. Newer response versions carry only the topic id.
+    /// Returns the name of a topic. From Fetch v13 on, responses carry only the topic id.
     fn name(&self, topic: &FetchableTopicResponse) -> TopicName {
         let by_id = self.ids.iter().find(|(_, id)| id.0 == topic.topic_id && topic.topic.is_empty());
         by_id.map_or_else(|| topic.topic.as_str().into(), |(name, _)| name.clone())

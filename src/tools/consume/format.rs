@@ -60,7 +60,7 @@ struct JsonHeader {
     value: Option<JsonBytes>,
 }
 
-/// Text as a string; other bytes as an object with `base64`.
+/// Bytes in JSON: a string if they are valid UTF-8, otherwise an object with a `base64` field.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum JsonBytes {

@@ -107,8 +107,8 @@ impl GroupConsumer {
                 return Ok(());
             }
             out.clear();
-            // Use the fetcher's positions, which also skip transaction markers. But at the record limit some fetched
-            // records may be unprinted, so advance only past the printed ones.
+            // Use the fetcher's positions, which also skip transaction markers. But once `left` is 0, some fetched
+            // records may not have been printed, so advance only past the printed ones.
             if left > 0 {
                 self.positions = self.fetcher.positions()
             } else {
@@ -140,7 +140,7 @@ impl GroupConsumer {
                     self.positions.extend(starts);
                     new.clear();
                 }
-                // A leader is being elected, or a transactional offset commit is pending.
+                // Retry transient errors, such as a leader election or a pending transactional offset commit.
                 Err(error) if error.is_transient() && failing_since.elapsed_ms() < RETRY_TIMEOUT_MS => {
                     host::task::sleep(RETRY_INTERVAL).await;
                 }
@@ -154,7 +154,7 @@ impl GroupConsumer {
         self.commit().await
     }
 
-    /// Returns the committed offsets of partitions; `from` for those that have none.
+    /// Returns where to start in each partition: at its committed offset, or at `self.from` if it has none.
     async fn starts(&mut self, new: &BTreeSet<TopicPartition>) -> Result<BTreeMap<TopicPartition, i64>, ToolError> {
         let cluster = self.fetcher.cluster();
         let mut starts = offsets::stable(cluster, &self.group, new).await?;

@@ -123,7 +123,7 @@ async fn describe_group(cluster: &mut Cluster, group: ListedGroup) -> Result<Des
     let (assignor, members) = match group.r#type.as_str() {
         "classic" => classic_members(cluster, coordinator, &group.name).await?,
         "consumer" => consumer_members(cluster, coordinator, &group.name).await?,
-        // Share and streams groups have their own describe APIs, which are not called here.
+        // List no members for share and streams groups: this command does not call their describe APIs.
         _ => (String::new(), Vec::new()),
     };
     let committed = offsets::committed(cluster, &group.name).await?;

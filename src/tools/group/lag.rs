@@ -81,7 +81,7 @@ pub async fn first_unread_timestamps(
         }
     };
     let _ = host::task::timeout(timeout, read).await;
-    // -1 means that the record has no timestamp.
+    // Omit partitions whose record has no timestamp (-1).
     timestamps.retain(|_, timestamp| *timestamp >= 0);
     timestamps
 }

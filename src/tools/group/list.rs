@@ -64,7 +64,7 @@ pub async fn groups(cluster: &mut Cluster) -> Result<Vec<ListedGroup>, ToolError
         error::check(response.error_code, Some(&format!("broker {broker}")))?;
         groups.extend(response.groups.into_iter().map(|group| ListedGroup {
             name: group.group_id.to_string(),
-            // Brokers before Kafka 3.8 do not report a group type: all their groups are classic.
+            // Default to classic: brokers before Kafka 3.8 report no group type, and all their groups are classic.
             r#type: if group.group_type.is_empty() { "classic".to_owned() } else { group.group_type.to_lowercase() },
             state: group.group_state.to_string(),
             protocol: group.protocol_type.to_string(),

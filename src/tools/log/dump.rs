@@ -56,7 +56,7 @@ pub fn dump(args: &DumpArgs, as_json: bool) -> Result<Report, ToolError> {
     for path in &args.files {
         match dump_file(path, args, &mut output).and_then(|valid| output.out.flush().map(|()| valid)) {
             Ok(valid) => is_valid &= valid,
-            // The reader, such as `head`, has closed the pipe.
+            // Stop without an error: the reader, such as `head`, has closed the pipe.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => break,
             Err(error) => return Err(ToolError::file(path, error)),
         }

@@ -11,7 +11,7 @@ use storage::log::AbortedTxn;
 
 use crate::consume::format::JsonBytes;
 
-/// A line: batches and records of segments, the entries of indexes, or the producers of snapshots.
+/// One line of output: a batch, a record, an index entry, or a producer from a producer snapshot.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Line {
@@ -106,7 +106,7 @@ pub struct RecordLine {
     value: Option<JsonBytes>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     headers: Vec<(JsonBytes, Option<JsonBytes>)>,
-    /// The content of a record of an internal topic.
+    /// The record in readable form, if it belongs to an internal topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded: Option<String>,
 }

@@ -22,7 +22,7 @@ pub struct Verification {
     problems: Vec<FileProblem>,
 }
 
-/// A problem of a file or directory.
+/// A problem with a file or directory.
 #[derive(Debug, Serialize, JsonSchema)]
 struct FileProblem {
     path: String,

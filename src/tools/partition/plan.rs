@@ -36,8 +36,8 @@ impl Move {
 pub type Plan = Vec<Move>;
 
 /// Plans replicas for `partitions`. Each replica on a `drained` broker moves to the least loaded of `brokers`,
-/// preferably in a rack that the partition does not use yet. Load is the number of replicas in `counted`. All other
-/// replicas stay where they are, even on brokers that are down.
+/// preferably in a rack that the partition does not use yet. A broker's load is its number of replicas among the
+/// `counted` partitions. All other replicas stay where they are, even on brokers that are down.
 ///
 /// # Errors
 /// There are fewer brokers than replicas.
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn many_partitions_spread_quickly() {
+    fn many_partitions_are_spread_evenly() {
         let replicas: Vec<Vec<i32>> = (0..10_000).map(|at| vec![at % 3, (at + 1) % 3, (at + 2) % 3]).collect();
         let partitions = topic(&replicas.iter().map(Vec::as_slice).collect::<Vec<_>>());
         let plan = spread(&partitions, &(0..6).map(|id| (id, None)).collect(), None).unwrap();

@@ -85,7 +85,7 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
 /// Returns the available brokers with their racks.
 ///
 /// # Errors
-/// The broker does not respond.
+/// The bootstrap broker does not respond.
 pub async fn brokers(cluster: &mut Cluster) -> Result<Brokers, ToolError> {
     let metadata = cluster.call(&MetadataRequest::default().with_topics(Some(Vec::new()))).await?;
     let broker =

@@ -16,7 +16,7 @@ use crate::protocol::{node_ids, topic_name};
 pub struct PartitionState {
     /// The topic.
     pub topic: String,
-    /// The number of the partition.
+    /// The partition number.
     pub partition: i32,
     /// The leader; missing if the partition is offline.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -50,12 +50,12 @@ impl PartitionState {
         !(self.adding.is_empty() && self.removing.is_empty())
     }
 
-    /// Returns the replicas before the reassignment, or the current replicas if there is none.
+    /// Returns the replicas before the reassignment, or the current replicas if no reassignment is in progress.
     pub fn original(&self) -> Vec<i32> {
         self.replicas.iter().filter(|id| !self.adding.contains(id)).copied().collect()
     }
 
-    /// Returns the replicas after the reassignment, or the current replicas if there is none.
+    /// Returns the replicas after the reassignment, or the current replicas if no reassignment is in progress.
     pub fn target(&self) -> Vec<i32> {
         self.replicas.iter().filter(|id| !self.removing.contains(id)).copied().collect()
     }

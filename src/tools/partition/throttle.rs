@@ -1,4 +1,4 @@
-//! The replication throttle of moves (KIP-73): a rate for each broker, and the replicas to which it applies.
+//! The replication throttle for reassignments (KIP-73): a rate for each broker, and each topic's throttled replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.
 /// # Errors
 /// The client may not alter configurations, or a broker does not respond.
 pub async fn set(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Result<(), ToolError> {
-    // Earlier moves stay throttled.
+    // The lists of throttled replicas are overwritten below, so include the moves in progress to keep them throttled.
     let present = state::read(cluster, None).await?;
     let earlier = present.iter().filter(|it| it.is_reassigning()).map(|it| Move::new(it, it.target()));
     let is_planned =
@@ -52,7 +52,7 @@ pub async fn remove(cluster: &mut Cluster, plan: Option<&[Move]>) -> Result<(), 
     let topics: Vec<Resource> = topics.iter().map(|name| Resource::topic(name)).collect();
     let is_throttled: Vec<bool> = match configs::describe(cluster, &topics, Some(&REPLICAS)).await {
         Ok(described) => described.iter().map(|configs| configs.values().any(|it| !it.is_empty())).collect(),
-        // A topic has been deleted in the meantime. Any of the others may be throttled.
+        // A topic was deleted in the meantime, which fails the whole call. Assume that every topic is throttled.
         Err(error) if is_unknown_topic(&error) => vec![true; topics.len()],
         Err(error) => return Err(error),
     };
@@ -112,7 +112,7 @@ mod tests {
             if key == ApiKey::DescribeConfigs {
                 return encode(&topic_configs(deleted), version);
             }
-            // The first change is for the topic, the second for the broker.
+            // Fail the first config change, which is for the deleted topic. The second is for the broker.
             let code = if ALTERED.fetch_add(1, Ordering::SeqCst) == 0 { deleted.code() } else { 0 };
             let result = AlterConfigsResourceResponse::default().with_error_code(code);
             encode(&IncrementalAlterConfigsResponse::default().with_responses(vec![result]), version)

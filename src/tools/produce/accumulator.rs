@@ -20,7 +20,7 @@ pub struct Accumulator {
     batch_size: usize,
     /// The partition for all records, if `--partition` is given.
     fixed: Option<usize>,
-    /// The partition for records without a key, until its batch is full or taken.
+    /// The partition for records without a key. It changes when its batch is full or taken.
     sticky: usize,
     partitions: Vec<Partition>,
 }

@@ -113,7 +113,7 @@ impl Sender {
             }
             self.send().await?;
             match self.tasks.join_next().await {
-                // Nothing to read, to send or to wait for.
+                // Stop: nothing is left to read, to send or to wait for.
                 None => break,
                 Some(Ok(Event::Read(from, input))) => {
                     is_reading = false;

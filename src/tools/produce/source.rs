@@ -19,7 +19,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// Opens a file, or stdin.
+    /// Opens `file`, or stdin if `file` is `None`.
     ///
     /// # Errors
     /// The file cannot be opened.

@@ -98,7 +98,7 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
 
 /// Describes a topic.
 ///
-/// Offsets and sizes are looked up only for the partition numbers in `detailed`.
+/// Offsets and sizes are looked up only for partitions whose index is in the range `detailed`.
 ///
 /// # Errors
 /// The topic does not exist, or the client may not see it.

@@ -37,7 +37,7 @@ pub struct TopicProducer {
 /// Returns the clients that write to a topic, the busiest first. Apache Kafka brokers report none.
 ///
 /// # Errors
-/// The client may not read the topic.
+/// The caller is not authorized to read the topic.
 pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<Vec<TopicProducer>, ToolError> {
     // Ask for one partition per leader: the response covers all partitions of the topic on that broker.
     let leaders = topic.partitions.iter().filter_map(|it| Some((it.leader?, it.partition)));
@@ -55,7 +55,7 @@ pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<
     for found in results.into_values() {
         match found {
             Ok(found) => found.into_iter().for_each(|producer| add(&mut clients, producer)),
-            // There is no leader at the moment.
+            // Skip a partition whose leader is unavailable at the moment.
             Err(error) if error.is_transient() => {}
             Err(error) => return Err(error),
         }

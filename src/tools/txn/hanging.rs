@@ -26,7 +26,7 @@ pub struct HangingArgs {
 }
 
 /// Lists the open transactions that are hanging on a partition: they have not written to it recently, and their
-/// coordinator does not list it among their partitions.
+/// coordinator does not list that partition as part of the transaction.
 pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, ToolError> {
     let selected: Vec<TopicPartition> = match args.partitions.as_slice() {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),

@@ -44,11 +44,11 @@ pub struct Producer {
     pub producer_epoch: i32,
     /// The epoch of the coordinator that wrote the producer's last marker; null if there is none.
     pub coordinator_epoch: Option<i32>,
-    /// The sequence number of its last record.
+    /// The sequence number of the producer's last record.
     pub last_sequence: i32,
-    /// The timestamp of its last batch, in milliseconds since the Unix epoch.
+    /// The timestamp of the producer's last batch, in milliseconds since the Unix epoch.
     pub last_timestamp_ms: i64,
-    /// The offset at which its open transaction starts; null if none is open.
+    /// The offset at which the producer's open transaction starts; null if none is open.
     pub start_offset: Option<i64>,
 }
 

@@ -58,7 +58,7 @@ struct Client {
     id: TransactionalId,
     producer: Option<ProducerIdAndEpoch>,
     step: Step,
-    /// The partitions of the transaction that still lack their record.
+    /// The transaction's partitions that have not acknowledged a record yet. The client writes one record to each.
     missing: BTreeSet<i32>,
     /// The next sequence number for each partition.
     sequences: BTreeMap<i32, i32>,
@@ -273,7 +273,7 @@ impl World {
             Message::FromCoordinator(From::Partition(produce), Response::AddPartitions(error)) => {
                 self.produce(*produce, Some(error));
             }
-            Message::FromCoordinator(From::Partition(_), other) => panic!("{other:?}"),
+            Message::FromCoordinator(From::Partition(_), other) => panic!("unexpected response: {other:?}"),
             produce @ Message::Produce { .. } => self.produce(produce, None),
             Message::Produced { client, txn, partition, error } => self.on_produced(client, txn, partition, error),
             Message::Markers(markers, epoch) => self.write_markers(markers, epoch),
@@ -289,7 +289,7 @@ impl World {
                 self.begin(at, next);
             }
             Response::InitProducerId(Err(error)) | Response::EndTxn(Err(error)) => self.on_error(at, error),
-            other => panic!("{other:?}"),
+            other => panic!("unexpected response: {other:?}"),
         }
     }
 
@@ -372,7 +372,7 @@ impl World {
         }
     }
 
-    /// Delivers everything, and lets open transactions time out.
+    /// Delivers all messages, and lets open transactions time out.
     fn settle(&mut self) {
         for _ in 0..400 {
             self.commit();

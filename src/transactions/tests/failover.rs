@@ -27,8 +27,8 @@ fn a_partition_belongs_to_a_transaction_once_its_record_is_committed() {
     let (first, producer) = start();
     let request = partitions(producer, 0);
     let mut next = take_over(first, Request::AddPartitions(request.clone()));
-    // The producer repeats the request, and a partition leader verifies it. If they got a response and the record were
-    // lost, the partition would have records of the transaction, but never get its marker.
+    // The producer's retry and a partition leader's verification must both wait for the record to be committed. If it
+    // were lost after a response, the partition would hold data of the transaction, but never get a marker.
     for request in [Request::AddPartitions(request.clone()), Request::VerifyPartitions(request)] {
         let output = next.on_event(Timestamp(2000), Event::Request { to: Token(2), request });
         assert!(output.append.is_none() && output.effects.is_empty(), "{:?}", output.effects);

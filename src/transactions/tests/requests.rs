@@ -1,4 +1,4 @@
-//! The responses in each state, as Apache Kafka's `TransactionCoordinator` gives them.
+//! The responses in each transaction state, as Apache Kafka's `TransactionCoordinator` gives them.
 
 use expect_test::expect;
 use machine::{EventContext, Machine};
@@ -173,7 +173,7 @@ fn a_new_coordinator_continues_where_the_old_one_left_off() {
 }
 
 #[test]
-fn the_last_epoch_is_followed_by_a_new_producer_id() {
+fn epoch_exhaustion_leads_to_a_new_producer_id() {
     let (mut coordinator, first) = in_state(Empty, V2);
     let mut current = first;
     while current.id == first.id {
@@ -201,7 +201,7 @@ fn a_rejected_append_fails_a_parked_end_txn_with_an_end_txn_response() {
 }
 
 #[test]
-fn unused_ids_expire() {
+fn inactive_transactional_ids_expire() {
     for (state, expires) in [(Empty, true), (Ongoing, false), (PrepareCommit, false), (CompleteAbort, true)] {
         let (mut coordinator, _) = in_state(state, V2);
         coordinator.now = coordinator.now.plus_ms(604_799_999);

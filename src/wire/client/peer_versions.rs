@@ -42,7 +42,7 @@ impl PeerVersions {
         encode_request(&ApiVersionsRequest::default(), API_VERSIONS, correlation_id, client_id)
     }
 
-    /// Decodes the response to [`PeerVersions::request`], without a length prefix.
+    /// Decodes the response to [`PeerVersions::request`]. `frame` must not include the length prefix.
     ///
     /// # Errors
     /// The response is malformed, reports an error, or has the wrong correlation id.

@@ -1,4 +1,5 @@
-//! Compares the hand-written Fetch response encoder with the codec crate's, byte for byte, in every version.
+//! Compares the hand-written Fetch response encoder with that of the codec crate (kafka-protocol), byte for byte, in
+//! every version.
 
 use kafka_protocol::messages::fetch_response as codec;
 use kafka_protocol::messages::{ApiKey, FetchResponse, ResponseHeader};
@@ -40,7 +41,7 @@ fn response() -> Response<Bytes> {
     }
 }
 
-/// Returns the same response in the codec's types, without fields that `version` cannot carry.
+/// Returns the equivalent of `response()` in the codec's types, without fields that `version` cannot carry.
 fn reference(version: i16) -> FetchResponse {
     let mut full = codec::PartitionData::default()
         .with_partition_index(3)

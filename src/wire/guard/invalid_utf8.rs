@@ -118,7 +118,7 @@ mod tests {
             b"\0\x05a\xef\xbf\xbdb"
         );
         assert_eq!(replace_invalid_utf8(&request_shapes::FindCoordinator, 0, b"\0\x03abc"), None, "already valid");
-        // Metadata v9, compact: one topic, three flags, no tags.
+        // Metadata v9, which uses compact strings: one topic, three flags, no tags.
         let (bad, good) = (b"\x02\x03\xc3\x28\0\0\0\0\0".as_slice(), b"\x02\x05\xef\xbf\xbd(\0\0\0\0\0".as_slice());
         assert_eq!(replace_invalid_utf8(&request_shapes::Metadata, 9, bad).unwrap(), good);
         // Fetch v12 with two empty lists and an empty rack. The cluster id is a tagged field, whose size must grow too.

@@ -1,5 +1,5 @@
-//! Implements the codec crate's traits for messages declared with `schema!`, so that these messages can be served and
-//! sent like the crate's own.
+//! Implements the traits of the codec crate (`kafka-protocol`) for messages declared with `schema!`, so that these
+//! messages can be served and sent like the crate's own.
 
 /// Implements the codec crate's traits for a message. `header` is the version of its request or response header.
 macro_rules! codec {

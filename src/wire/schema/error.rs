@@ -18,7 +18,7 @@ pub enum DecodeError {
     /// A string that is not UTF-8, or longer than 32,767 bytes.
     #[error("a string is not valid UTF-8, or exceeds 32767 bytes")]
     Text,
-    /// A tagged field whose value does not have the announced size.
+    /// A tagged field whose value does not have the declared size.
     #[error("tagged field {0} does not match its declared size")]
     TagSize(u32),
     /// An unknown frame version or record type.

@@ -1,11 +1,11 @@
-//! Declared layouts as data, so that a test can compare them with Kafka's JSON schemas.
+//! The message layouts that `schema!` declares, as data, so that a test can compare them with Kafka's JSON schemas.
 
 /// An inclusive range of versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
     /// The first version.
     pub min: i16,
-    /// The last version; `i16::MAX` is "all later ones".
+    /// The last version; `i16::MAX` if the range is open-ended.
     pub max: i16,
 }
 

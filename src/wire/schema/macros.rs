@@ -42,7 +42,7 @@ macro_rules! schema {
     )* }) => {
         $($meta)*
         #[derive(Clone, PartialEq)]
-        #[allow(missing_docs)] // The fields' names are Kafka's own, and documented there.
+        #[allow(missing_docs)] // The fields are documented in Kafka's JSON schemas.
         pub struct $name {
             $( $(#[$doc])* pub $field: $type, )*
             /// Unknown tagged fields, kept as received.

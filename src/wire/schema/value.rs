@@ -23,7 +23,7 @@ pub struct Encoding {
     pub flexible: bool,
     /// True if the value may be null.
     pub nullable: bool,
-    /// True if it is a tagged field: a null structure is encoded differently there.
+    /// True if the value is a tagged field, where a null structure is encoded as 0 instead of -1.
     pub tagged: bool,
 }
 
@@ -58,7 +58,7 @@ impl Encoding {
 pub trait Value: Sized + Clone + Debug + PartialEq {
     /// The corresponding type in Kafka's schemas.
     const KIND: Kind;
-    /// True if it can be null.
+    /// True if values of this type can be null.
     const NULLABLE: bool = false;
 
     /// Appends the encoded value to `out`.
@@ -182,7 +182,7 @@ impl<T: Value> Nullable for Vec<T> {
     fn decode_nullable(input: &mut Bytes, encoding: Encoding) -> Result<Option<Self>, DecodeError> {
         let Some(length) = read_length(input, encoding.flexible)? else { return Ok(None) };
         if length > input.len() {
-            return Err(DecodeError::TooShort); // Every element has at least one byte.
+            return Err(DecodeError::TooShort); // Fail early: every element takes at least one byte.
         }
         let inside = Encoding { nullable: false, tagged: false, ..encoding };
         let mut elements = Vec::new(); // Not preallocated: `length` is untrusted.

@@ -27,7 +27,7 @@ use crate::rng::Rng;
 const SESSION_MS: i32 = 1_500;
 const REBALANCE_MS: i32 = 3_000;
 const PAUSE: Duration = Duration::from_millis(2_500);
-/// A subscription to the topic, version 0.
+/// An encoded `ConsumerProtocolSubscription` v0 that subscribes to `TOPIC`.
 const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x06random\xff\xff\xff\xff";
 
 /// Error codes that a member of an existing group may receive.
@@ -157,7 +157,7 @@ impl<'a> Member<'a> {
             return Ok(None);
         }
         let owned: Vec<i32> = synced.assignment.iter().map(|byte| i32::from(*byte)).collect();
-        // The successor of a static member has the same partitions.
+        // Record a static member under its instance id: it keeps its partitions when it rejoins with a new member id.
         self.history.record_owner(self.instance.as_ref().unwrap_or(&self.id), self.generation, &owned)?;
         Ok(Some(owned))
     }
@@ -202,7 +202,7 @@ impl<'a> Member<'a> {
             1 => self.forget(),
             // Closes the connection, and continues with the same member id.
             2 => self.connection = None,
-            // Joins again without a reason.
+            // Rejoins although nothing has changed.
             3 => return Ok(true),
             // Stops until the session has expired, and then continues as if nothing had happened.
             4 => crate::pause::until(Stopwatch::start(), PAUSE),
@@ -213,7 +213,7 @@ impl<'a> Member<'a> {
 
     fn forget(&mut self) {
         self.connection = None;
-        // The successor of a static member may get the same partitions in the same generation.
+        // Reset the generation only for a dynamic member: a static one may rejoin in the same generation.
         if self.instance.is_none() {
             self.generation = -1;
         }
@@ -227,7 +227,7 @@ impl<'a> Member<'a> {
             code::LOADING | code::NOT_AVAILABLE => crate::pause::short(),
             code::UNKNOWN_MEMBER | code::ILLEGAL_GENERATION | code::FENCED => self.id.clear(),
             code::NOT_COORDINATOR => self.connection = None,
-            error => bail!("error {error}"),
+            error => bail!("unexpected error code {error}"),
         }
         Ok(())
     }
@@ -240,7 +240,7 @@ impl<'a> Member<'a> {
         let response = self.connection()?.call(8, &OffsetFetchRequest::default().with_groups(vec![group]))?;
         let group = response.groups.first().context("no group in the response")?;
         if group.error_code != 0 {
-            self.handle_error(group.error_code).context("fetching")?;
+            self.handle_error(group.error_code).context("fetching the committed offsets")?;
             return Ok(None);
         }
         let parts = group.topics.iter().flat_map(|topic| &topic.partitions);

@@ -96,7 +96,7 @@ fn delaying_proxy(broker: String) -> Result<String> {
 }
 
 fn forward(client: &TcpStream, broker: &str) -> io::Result<()> {
-    // The delay starts with the ClientHello.
+    // Wait for the ClientHello before starting the delay.
     client.peek(&mut [0])?;
     pause::until(Stopwatch::start(), HANDSHAKE_DELAY);
     let broker = TcpStream::connect(broker)?;

@@ -25,7 +25,7 @@ const SCRAM: &Parts = &[
 const UNSIGNED_TOKENS: &Parts = &[("0142", "do_test_oauthbearer:", 4)];
 const OIDC: &Parts = &[("0126", "do_test_produce_consumer_with_OIDC", 19), ("0126", "do_test_OIDC", 3)];
 
-/// Creates the key with which a client signs its requests for tokens (RFC 7523).
+/// The `openssl` commands that create the key with which a client signs its token requests (RFC 7523).
 const OPENSSL: &[&str] =
     &["genrsa -out key.pem 2048", "pkcs8 -topk8 -in key.pem -out encrypted-key.pem -passout pass:secret"];
 
@@ -80,7 +80,8 @@ fn with_tokens(layout: Layout) -> Layout {
         .with_listener("USERS", "SASL_PLAINTEXT", 0)
         .with("sasl.enabled.mechanisms", "OAUTHBEARER")
         .with("listener.name.users.oauthbearer.sasl.jaas.config", &module)
-        // The tests use tokens with half of this lifetime. Brokers permit one re-authentication per second.
+        // The tests use tokens that live for half of this time. Keep it long, because brokers permit only one
+        // re-authentication per second.
         .with("connections.max.reauth.ms", "20000")
 }
 
@@ -112,5 +113,5 @@ fn run_parts(
         ensure!(output.status.success() && passed == calls, "{test} {functions} {passed} of {calls} passed\n{log}");
     }
     cluster.end(true)?;
-    Ok(format!("{} parts", parts.iter().map(|(.., calls)| calls).sum::<usize>()))
+    Ok(format!("{} subtests", parts.iter().map(|(.., calls)| calls).sum::<usize>()))
 }

@@ -18,8 +18,8 @@ use crate::raw::{Connection, admin};
 
 /// Response timeout. It is short, so that the client soon gives up on a paused node.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Errors that are retried: leaders and coordinators that move or load, too few in-sync replicas, a previous
-/// transaction that is not complete, and offsets that are pending in an open transaction.
+/// Error codes that are retried. Typical causes: a leader or coordinator is moving or loading, too few replicas are in
+/// sync, the previous transaction is not complete, or offsets are pending in an open transaction.
 const RETRIABLE: [i16; 16] = [3, 5, 6, 7, 8, 9, 13, 14, 15, 16, 19, 20, 51, 56, 74, 88];
 
 /// Receiver of a request.
@@ -39,7 +39,7 @@ pub struct Reply<T> {
     pub is_retry: bool,
 }
 
-/// Connections of one producer, whose transactional id is also the name of its group.
+/// Connections of one producer. `id` is both its transactional id and the group for which it commits offsets.
 pub struct Client<'a> {
     pub id: String,
     metadata_client: MetadataClient<'a>,
@@ -91,7 +91,7 @@ impl<'a> Client<'a> {
         if let Ok(mut frame) = crate::raw::connection::frame(0, version, request)
             && let Ok(connection) = self.connection(to)
         {
-            // The outcome is unknown in any case.
+            // Ignore a failed send: the caller cannot know anyway whether the broker processed the request.
             let _ = connection.send(&mut frame);
         }
         self.connections.remove(&to);

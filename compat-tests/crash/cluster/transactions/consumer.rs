@@ -1,5 +1,5 @@
-//! A consumer of one partition with either isolation level. It leaves out aborted records as clients do: with the list
-//! of aborted transactions in the Fetch response, and the markers.
+//! A consumer of one partition with either isolation level. With `read_committed` it skips aborted records as real
+//! clients do, using the abort markers and the list of aborted transactions in the Fetch response.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,12 +20,12 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const WAIT_MS: i32 = 300;
 /// Time without a record after which the consumer looks for another leader.
 const LEADER_CHECK: Duration = Duration::from_secs(2);
-/// Error codes of a leader change, which are retried.
+/// The error codes that a leader change can cause. The consumer retries after them.
 const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];
 const CONTROL: i16 = 0x20;
 const TRANSACTIONAL: i16 = 0x10;
 
-/// Consumes until the test is over and all records are read. Stops early on a fault.
+/// Reads records into `view` until the test is over and none are left. On an error, reports it to `run` and stops.
 pub fn run(run: &TestRun, mut view: View) -> View {
     let mut metadata_client = MetadataClient::new(run, usize::try_from(view.partition).unwrap_or_default());
     let mut next = 0;
@@ -116,7 +116,7 @@ fn read(view: &mut View, next: &mut i64, part: &PartitionData) -> Result<bool> {
 
 /// Returns true for a commit marker, and false for an abort marker.
 fn is_commit(batch: &StoredBatch) -> Result<bool> {
-    let key = batch.records.first().and_then(|record| record.key.as_deref()).context("a marker without a key")?;
-    ensure!(matches!(key, [_, _, 0, 0 | 1]), "an unknown control record: {key:?}");
+    let key = batch.records.first().and_then(|record| record.key.as_deref()).context("the marker has no key")?;
+    ensure!(matches!(key, [_, _, 0, 0 | 1]), "the control record has an unknown key: {key:?}");
     Ok(key.ends_with(&[1]))
 }

@@ -203,7 +203,7 @@ mod tests {
     fn records(all: &[Written]) -> Vec<(i64, Written)> {
         let mut records = Vec::new();
         for written in all {
-            // A marker follows each transaction.
+            // Leave gaps between the offsets, as transaction markers do in a real log.
             records.push((3 * records.len() as i64, *written));
         }
         records

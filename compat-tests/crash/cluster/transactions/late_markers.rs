@@ -33,7 +33,7 @@ const OPTIONS: BatchOptions = BatchOptions { codec: Codec::None, producer: None,
 /// Runs four transactions: for each transaction version, one with the partition leader paused and one with it killed.
 ///
 /// # Errors
-/// A transaction is not committed on all partitions, although the coordinator has responded.
+/// A transaction is not committed on all partitions, although EndTxn succeeded.
 pub fn run(kind: Kind, dir: &Path) -> Result<()> {
     let mut nodes = Nodes::new(kind, dir, KEYS)?;
     nodes.start(&nodes.ids())?;
@@ -98,7 +98,7 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_k
     wait_for_ends(run, &mut history)?;
     ensure!(
         history.ends.values().all(|(stable, end)| stable == end),
-        "the transaction does not end: {:?}",
+        "the transaction is still open; last stable and end offsets: {:?}",
         history.ends
     );
     for partition in [0, 1] {
@@ -118,7 +118,7 @@ fn wait_for_coordinator(nodes: &Nodes) -> Result<()> {
     loop {
         let all = Connection::open(&nodes.server(SUCCESSOR)?.node.address()).and_then(|mut connection| {
             let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
-            // Has no effect while a node is not in sync yet.
+            // Elect the preferred leaders in every iteration, because a replica cannot be elected until it is in sync.
             connection.call(2, &request)?;
             state::partitions(&mut connection)
         });
@@ -128,7 +128,7 @@ fn wait_for_coordinator(nodes: &Nodes) -> Result<()> {
         if all.as_ref().is_ok_and(is_ready) {
             return Ok(());
         }
-        ensure!(since.left_of(super::LIMIT).is_some(), "the nodes do not get in sync: {all:?}");
+        ensure!(since.left_of(super::LIMIT).is_some(), "timed out waiting for full ISRs and leaders: {all:?}");
         pause::short();
     }
 }

@@ -15,7 +15,7 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Transactional, Versions, added, offset_committed, produced};
 use crate::rng::Rng;
 
-/// Transaction timeout: longer than most failures, and short enough to wait for.
+/// Transaction timeout: longer than most injected faults last, but short enough for the test to wait it out.
 const TIMEOUT_MS: i32 = 15_000;
 /// Errors after which a producer has to start again: INVALID_PRODUCER_EPOCH, PRODUCER_FENCED, TRANSACTION_ABORTABLE.
 const FENCED: [i16; 3] = [47, 90, 120];
@@ -126,7 +126,8 @@ impl<'a> Producer<'a> {
                 Ok(true)
             }
             code if FENCED.contains(&code) => {
-                // The transaction timed out, or an earlier commit attempt succeeded and its response was lost.
+                // The outcome of a retried commit is unknown: either the transaction timed out, or an earlier attempt
+                // succeeded and its response was lost.
                 if commit && reply.is_retry {
                     self.set_outcome(Outcome::Unknown);
                 }
@@ -202,7 +203,8 @@ impl<'a> Producer<'a> {
             0 => Ok(true),
             code if FENCED.contains(&code) => Ok(false),
             // A coordinator that was paused may reject a partition verification based on stale state, before it notices
-            // that it has been replaced. Clients that do not know TRANSACTION_ABORTABLE get INVALID_TXN_STATE.
+            // that it has been replaced. Clients that do not know TRANSACTION_ABORTABLE then get INVALID_TXN_STATE
+            // (48), so treat that error as fencing too.
             48 if self.versions.adds => Ok(false),
             code => bail!("{}: {api} returned error {code} in {:?}", self.client.id, self.transactions.last()),
         }

@@ -93,7 +93,7 @@ impl Node {
 }
 
 /// Translates a transaction coordinator error for a producer. Older clients treat some retriable coordinator errors as
-/// fatal, so these become NOT_ENOUGH_REPLICAS, which they retry without a metadata refresh.
+/// fatal, so these become NOT_ENOUGH_REPLICAS, on which clients retry without a metadata refresh.
 fn produce_error(context: &Context, error: ErrorCode) -> ProduceError {
     let is_retriable = match error {
         ErrorCode::NetworkException

@@ -57,7 +57,7 @@ impl History {
 
     fn create(&mut self, name: &str) {
         self.ids += 1;
-        // Topic ids are not in the order of creation.
+        // Randomize the high bits, so that topic ids do not sort in the order of creation.
         let topic_id = TopicId::from_bytes(((self.random.below(1000) as u128) << 64 | self.ids).to_be_bytes());
         self.replay(TopicRecord { name: TopicName::from(name), topic_id, ..TopicRecord::default() });
         (0..=self.random.below(3)).for_each(|index| self.add_partition(topic_id, index));
@@ -159,7 +159,8 @@ fn replica_states(
             fetched_from: node.fetchers.followed(key),
             settings: (log.config().retention_ms, partition.rules.load().max_message_bytes),
             is_coordinator: node.groups.serves(&partition),
-            // A broker that applied the removal of the replica has cancelled its move.
+            // Ignore replicas that were ever removed. A removal cancels the move to another log directory, but a broker
+            // that skips images may never see the removal.
             is_moving: partition.future().is_some() && !removed.contains(&key),
         };
         (partition.id.clone(), state)
@@ -167,8 +168,8 @@ fn replica_states(
     states.collect()
 }
 
-/// Starts to move a replica on each of the nodes. The moves never end, since the metadata never shows the new
-/// directory.
+/// Starts to move a replica to the other log directory on each node. The moves never complete, since the metadata never
+/// shows the new directory.
 fn begin_move(nodes: [&Arc<Node>; 2], at: &TopicPartition) {
     for node in nodes {
         let Some(here) = node.logs.dir_of(at) else { return };

@@ -31,7 +31,7 @@ impl Member {
         fs::read_to_string(&self.output).unwrap().lines().map(|line| line.parse().unwrap()).collect()
     }
 
-    /// Sends a signal, and returns the exit code. There is none after SIGKILL.
+    /// Sends a signal, and returns the exit code. Returns `None` after SIGKILL.
     fn end(&mut self, signal: Signal) -> Option<i32> {
         kill_process(Pid::from_child(&self.process), signal).unwrap();
         self.process.wait().unwrap().code()
@@ -162,7 +162,7 @@ async fn records_of_a_killed_member_are_printed_by_another() {
     test.wait_for_shares(&[2, 2]).await;
     killed.end(Signal::KILL);
     test.produce(0..100);
-    // On a busy machine the other member may be removed too, and print records again.
+    // Ignore duplicates: on a busy machine, the surviving member may time out too and print records again.
     wait("records", async || other.printed().into_iter().collect::<BTreeSet<u32>>() == (0..100).collect()).await;
     assert_eq!(other.end(Signal::INT), Some(0));
     running.stop().await.unwrap();

@@ -16,7 +16,7 @@ use tools::queries::{Cluster, Options};
 
 use super::start;
 
-/// The login of the node itself, a super user. Delegation tokens require an authenticated client.
+/// The login of the node, a super user. The commands use it too, because delegation tokens require authentication.
 const LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\"";
 
 /// Commands that succeed, at least in part.
@@ -160,7 +160,7 @@ fn reject_unknown_fields(schema: &mut Value) {
 async fn begin_transaction(options: &Options) {
     let mut cluster = Cluster::connect(options).await.unwrap();
     let id = TransactionalId(StrBytes::from_static_str("copier"));
-    // FindCoordinator creates `__transaction_state`.
+    // Send FindCoordinator to create `__transaction_state`, and retry InitProducerId until the coordinator is ready.
     let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![id.0.clone()]);
     let init =
         InitProducerIdRequest::default().with_transactional_id(Some(id.clone())).with_transaction_timeout_ms(60_000);

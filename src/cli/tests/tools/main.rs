@@ -1,4 +1,4 @@
-//! The commands of `ottla` against a broker.
+//! Runs the commands of `ottla` against a broker.
 
 mod commands;
 mod groups;

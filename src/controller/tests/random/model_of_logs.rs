@@ -49,7 +49,7 @@ impl Model {
                 let unclean = cause.is_unclean || after.topic_config(&name, UNCLEAN) == Some("true");
                 self.changed(at, (&old, &new), up_to_date, cause.is_cancel, unclean);
             }
-            // A broker may have lost its last writes, unless it shut down cleanly.
+            // After an unclean shutdown a broker may have lost its last writes, so remove it from `holders`.
             Record::RegisterBroker(it) => {
                 let clean = before.brokers.get(&it.broker_id).is_some_and(|_| up_to_date.contains(&it.broker_id));
                 for holders in self.holders.values_mut().filter(|_| !clean) {
@@ -65,7 +65,7 @@ impl Model {
             let min = min.map_or(1, |it| it.parse().unwrap());
             for (index, it) in &topic.partitions {
                 if it.leader != NodeId::NONE && it.isr.len() >= it.replicas.len().min(min) {
-                    // Assume that records are committed whenever the ISR is large enough.
+                    // The ISR is large enough to commit, so assume new committed records that only its members have.
                     self.holders.insert((topic.id, *index), it.isr.iter().copied().collect());
                 }
             }

@@ -24,7 +24,7 @@ impl Handle<AlterPartitionReassignmentsRequest> for ControllerNode {
             return reject(request, &error).into();
         }
         if request.topics.is_empty() {
-            // For an empty request, Kafka leaves every response field at its default.
+            // Leave every response field at its default, as Kafka does for an empty request.
             return AlterPartitionReassignmentsResponse::default().into();
         }
         let allow_replication_factor_change = request.allow_replication_factor_change;

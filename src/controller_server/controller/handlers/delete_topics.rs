@@ -90,7 +90,7 @@ impl ControllerNode {
             DeleteTopicResult { name, id, result: Err(error) }
         };
         let unknown = |topic: &TopicRef| {
-            // The image of an inactive controller may be stale.
+            // The image of an inactive controller may be stale, so return NOT_CONTROLLER instead of "unknown topic".
             let error = if is_active { topic.unknown_error() } else { not_controller(context) };
             DeleteTopicResult { name: topic.name.clone(), id: topic.id, result: Err(error) }
         };

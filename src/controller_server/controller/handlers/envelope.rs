@@ -16,8 +16,8 @@ use crate::controller::ControllerNode;
 use crate::controller::apis::{APIS, dispatch, is_forwardable};
 
 /// Tagged field of the response: the offset of the last applied metadata record. The forwarding broker responds to its
-/// client only after it has published that record, so the client's next read from that broker sees the change. Only
-/// Ottla's controllers send the field, and only Ottla's brokers read it.
+/// client only once its own metadata includes that record, so the client's next read from that broker sees the change.
+/// Only Ottla's controllers send the field, and only Ottla's brokers read it.
 pub const APPLIED: i32 = 0x4f74;
 
 impl Handle<EnvelopeRequest> for ControllerNode {

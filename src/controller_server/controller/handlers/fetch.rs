@@ -21,7 +21,7 @@ use crate::controller::ControllerNode;
 
 /// The maximum response size in bytes, even if the observer asks for more.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
-/// Limit for `max_wait_ms`.
+/// The longest time that a fetch waits, even if its `max_wait_ms` is higher.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
 impl Handle<FetchRequest> for ControllerNode {

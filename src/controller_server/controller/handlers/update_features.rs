@@ -49,7 +49,7 @@ impl Handle<UpdateFeaturesRequest> for ControllerNode {
             Err(error) => response.with_error_code(error.code.code()).with_error_message(text_or_null(error.message)),
             Ok(()) if context.has_feature_results() => {
                 let results = request.feature_updates.into_iter().map(|update| {
-                    // On success, Kafka sends the name of `Errors.NONE` as the error message.
+                    // On success, send the name of `Errors.NONE` as the error message, as Kafka does.
                     let none = Some(StrBytes::from_static_str("NONE"));
                     UpdatableFeatureResult::default().with_feature(update.feature).with_error_message(none)
                 });

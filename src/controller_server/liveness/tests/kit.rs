@@ -136,7 +136,7 @@ impl TestController {
     }
 }
 
-/// Behavior of a fake broker towards connections.
+/// How a fake broker treats incoming connections.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Behavior {
     /// Accepts them and sends nothing, like a paused process.
@@ -204,7 +204,7 @@ impl FakeBroker {
     }
 
     pub async fn until_seen(&mut self, condition: impl FnMut(&Observed) -> bool) -> Observed {
-        *timeout(TEST_TIMEOUT, self.observed.wait_for(condition)).await.expect("the wait should not time out").unwrap()
+        *timeout(TEST_TIMEOUT, self.observed.wait_for(condition)).await.expect("the condition should be met").unwrap()
     }
 
     /// Closes the listener and all connections, as SIGKILL does.

@@ -106,8 +106,8 @@ impl Builder {
         if balancer.imbalance(&self.loads) <= 1 {
             return 0;
         }
-        // The partitions that each member can give away; the highest one goes first. Partitions that a member receives
-        // in this round are not included.
+        // Collect the partitions that each member can give away; the highest-numbered one moves first. Partitions that
+        // a member receives in this round are not included.
         let mut giveable = BTreeMap::<usize, Vec<usize>>::new();
         for (partition, owner) in topic.owners.iter().enumerate() {
             if let Some(owner) = owner {

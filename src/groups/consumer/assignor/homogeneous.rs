@@ -27,8 +27,8 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
         let mut extra = with_extra > 0;
         let mut room = quota + i64::from(extra);
         shares.insert(id.clone(), keep_assigned(member, &mut room, &mut free));
-        // If the partitions do not divide evenly, some members get an extra one. Leave it to a later member, unless
-        // each of the remaining members must take one.
+        // If the partitions do not divide evenly, some members get an extra one. If this member does not already own an
+        // extra partition, leave the extra to a later member, unless all remaining members must take one.
         if room > 0 && extra && left > with_extra {
             room -= 1;
             extra = false;

@@ -1,6 +1,6 @@
 //! The `range` assignor: each subscriber gets one contiguous range of every topic (`RangeAssignor`).
 //!
-//! Members have the same order for every topic. If all members subscribe to the same topics and the partition counts
+//! The member order is the same for every topic. If all members subscribe to the same topics and the partition counts
 //! are equal, a member gets the same partition numbers of each topic (co-partitioning, as joins require).
 
 use std::collections::BTreeMap;

@@ -101,7 +101,7 @@ fn uniform_with_heterogeneous_subscriptions() {
 }
 
 #[test]
-fn range_co_partitions_topics() {
+fn the_range_assignor_keeps_topics_co_partitioned() {
     let range = |topics: &[_], members: &[_], expected| check(Assignor::Range, topics, members, expected);
     range(&[(1, 3), (3, 2)], &[("A", &[1, 3], ""), ("B", &[1, 3], "")], "A: 1:0,1 3:0\nB: 1:2 3:1");
     range(
@@ -147,7 +147,7 @@ fn group(homogeneous: bool) -> impl Strategy<Value = GroupSpec> {
             let topics = Arc::new(topics.map(|id| topic(*id)).collect());
             spec.members.insert(format!("m{number}").into(), Subscriber { topics, ..Default::default() });
         }
-        // Some partitions are already assigned, including to members that no longer subscribe to their topic.
+        // Start with some partitions already assigned, including to members that no longer subscribe to their topic.
         let mut current = vec![Partitions::new(); members.len()];
         for (id, count) in &topics {
             for partition in 0..*count {
@@ -170,7 +170,7 @@ fn check_complete(spec: &GroupSpec, shares: &GroupAssignment) {
     let mut given = BTreeSet::new();
     for (id, share) in shares {
         for (topic, partitions) in share.iter() {
-            assert!(spec.members[id].topics.contains(topic), "{id} does not subscribe to {topic}");
+            assert!(spec.members[id].topics.contains(topic), "{id} should subscribe to its assigned topic {topic}");
             assert!(!partitions.is_empty(), "an assignment should not list a topic without partitions");
             partitions.iter().for_each(|partition| assert!(given.insert((*topic, *partition)), "duplicate partition"));
         }
@@ -209,7 +209,7 @@ proptest! {
         let shares = Assignor::Uniform.assign(&spec);
         check_complete(&spec, &shares);
         prop_assert_eq!(again(&spec, &shares), shares.clone());
-        // Moving a partition of any topic to another subscriber would not improve the balance.
+        // Check that moving a partition of any topic to another subscriber would not improve the balance.
         let load = |id: &Arc<str>| shares[id].values().map(BTreeSet::len).sum::<usize>();
         for topic in spec.counts.keys() {
             let subscribers = || spec.members.iter().filter(|(_, it)| it.topics.contains(topic)).map(|(id, _)| id);

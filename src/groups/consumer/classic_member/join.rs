@@ -41,7 +41,7 @@ impl Groups {
             return Err(ApiError::code(ErrorCode::InconsistentGroupProtocol));
         }
         self.check_group_size(group, &request.member, request.instance.as_deref())?;
-        // At least one protocol must be supported by all classic members.
+        // Reject the member unless it offers a protocol that all classic members support.
         let by_all = |name: &str| {
             let mut classic = group.members().filter_map(|member| member.classic.as_ref());
             classic.all(|classic| classic.supported_protocols.iter().any(|protocol| protocol.name == name))
@@ -79,7 +79,7 @@ impl Groups {
         let downgrade = replaced.as_ref().is_some_and(|old| {
             old.classic.is_none() && before.classic_members() + 1 == before.len() && self.allows_classic(before.len())
         });
-        // Reject metadata that is too large to store. Check first: once decoded, it takes many times as much memory.
+        // Reject metadata that is too large to store. Do so before decoding, which multiplies its size in memory.
         if request.metadata_bytes() > self.settings.max_batch_bytes {
             return Err(ApiError::code(ErrorCode::UnknownServerError));
         }

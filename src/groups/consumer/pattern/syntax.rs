@@ -177,7 +177,7 @@ impl<'a> Parser<'a> {
             // name: ASCII letters, the long s and the Kelvin sign.
             let mut letters = class::of(&["AZ", "az", "\u{17f}\u{17f}", "\u{212a}\u{212a}"]);
             letters.intersect(&class);
-            // Cannot fail, because the Unicode case tables are compiled in.
+            // Ignore the result: folding cannot fail, because the Unicode case tables are compiled in.
             let _ = letters.try_case_fold_simple();
             class.union(&letters);
         }
@@ -187,7 +187,8 @@ impl<'a> Parser<'a> {
     fn repeat(&mut self, min: u32, max: Option<u32>) -> ParseResult<()> {
         let Part { mut hir, depth } = self.level.sequence.pop().ok_or(errors::REPEAT_ARGUMENT)?;
         if matches!(hir.kind(), HirKind::Repetition(_)) {
-            // The `Hir` is later printed and parsed again. Without this group, `(?:a+)?` would become the lazy `a+?`.
+            // Wrap the inner repetition in a group. The `Hir` is later printed and parsed again, and `(?:a+)?` would
+            // otherwise become the lazy `a+?`.
             hir = Hir::capture(Capture { index: 1, name: None, sub: Box::new(hir) });
         }
         self.push(Hir::repetition(Repetition { min, max, greedy: true, sub: Box::new(hir) }), depth + 1)
@@ -204,7 +205,7 @@ impl<'a> Parser<'a> {
         };
         let after = self.rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ',');
         if !after.starts_with('}') {
-            return Ok(None); // Scanning ahead for a `}` at every literal `{` would take quadratic time.
+            return Ok(None); // Stop early: searching for `}` at every literal `{` would take quadratic time.
         }
         let text = self.rest.split_once('}').map(|(inside, rest)| (inside.split_once(','), inside, rest));
         let (least, most, rest) = match text {

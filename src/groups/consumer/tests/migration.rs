@@ -46,7 +46,7 @@ impl Scenario {
         self.event(&format!("{ms} ms later"), Event::Tick);
     }
 
-    /// Sends a JoinGroup of a classic member that owns these partitions of topic `a`.
+    /// Sends a JoinGroup for a classic member that owns the partitions `owned` of topic `a`.
     fn joins(&mut self, client: u64, name: &str, owned: &[i32]) {
         self.send(client, &format!("{name} joins as a classic member"), Request::JoinGroup(classic(name, None, owned)));
     }
@@ -217,7 +217,7 @@ fn one_classic(policy: &str) -> Scenario {
     scenario
 }
 
-/// A consumer group with a consumer that owns all partitions and a classic member that waits for some.
+/// A consumer group with a consumer that owns all partitions and a classic member that is waiting for its share.
 fn one_of_each(policy: &str) -> Scenario {
     let mut scenario = Scenario::of(policy);
     scenario.consumer_heartbeats(1, "", join("c", &["a"]));

@@ -66,7 +66,7 @@ impl Members {
                 let (topics, regex) = (Some(vec![]), Some(["a|b", "b.*", "nothing"][usize::from(slot) % 3].into()));
                 ConsumerGroupHeartbeat { topics, regex, ..beat(&id, epoch, Some(owned)) }
             }
-            // The response is lost.
+            // Simulate a lost response.
             4 => {
                 drop(self.send(slot, beat(&id, epoch, Some(owned))));
                 return;
@@ -74,7 +74,7 @@ impl Members {
             // Another client claims the instance id of a static member.
             5 if slot >= 3 => {
                 let response = self.send(slot, beat("stranger", epoch, None));
-                // If the member was fenced before, the instance id is unknown.
+                // Accept UNKNOWN_MEMBER_ID too: if the member has been removed, its instance id is unknown.
                 let code = response.map(|response| response.map(|_| ()).map_err(|it| it.code));
                 let is_fenced = matches!(code, Some(Err(ErrorCode::FencedInstanceId | ErrorCode::UnknownMemberId)));
                 assert!(is_fenced, "a second client with the same instance id should be rejected: {code:?}");
@@ -217,8 +217,8 @@ proptest! {
             members.check();
         }
         members.kit.rejects = false;
-        // With regular heartbeats, every member reaches its target assignment. Static members that left temporarily
-        // stay until their sessions expire.
+        // Send heartbeats for a minute: long enough for every member to reach its target assignment, and for the
+        // sessions of static members that left temporarily to expire.
         for _ in 0..60 {
             members.kit.now += 1_000;
             members.kit.event(Event::Tick);

@@ -1,6 +1,6 @@
 //! Tracks a file's synced content and the writes since the last sync, and computes what survives a power cut.
 
-/// Page size of the model: smaller than real pages, so that small files have several.
+/// The simulated page size. It is smaller than a real page, so that even small files span several pages.
 const PAGE: usize = 512;
 
 #[derive(Debug, Default)]
@@ -10,7 +10,7 @@ pub(super) struct Node {
     pub(super) synced: Vec<u8>,
     /// The current length.
     pub(super) len: usize,
-    /// Writes and truncations since the last sync, each with the number of journal entries before it.
+    /// Writes and truncations since the last sync, each with the length of the file system's journal at that time.
     pub(super) since: Vec<(usize, Data)>,
 }
 

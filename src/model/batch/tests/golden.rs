@@ -114,7 +114,7 @@ fn patching_the_timestamp_updates_the_checksum() {
 }
 
 #[test]
-fn other_control_records_have_a_type_and_a_value() {
+fn control_records_other_than_markers_have_a_type_and_a_value() {
     for id in -1..8 {
         assert_eq!(ControlRecordType::from_id(id).id(), id);
     }

@@ -16,7 +16,8 @@ fn wrapped(codec: Compression, count: i32, payload: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Reads the batch in all three ways, which must agree on whether it is valid; returns the error.
+/// Reads the batch with `partial_records`, `text` and `for_each_record`, and checks that they agree on whether it is
+/// valid. Returns the error, if any.
 fn error(bytes: &[u8]) -> Option<BatchError> {
     let (walked, read) = (partial_records(bytes), text(bytes));
     assert_eq!(walked.is_ok(), read.is_ok(), "{walked:?} {read:?}");
@@ -54,7 +55,7 @@ proptest! {
         payload in vec(any::<u8>(), 0..100),
     ) {
         error(&wrapped(codec, count, &payload));
-        // The same bytes, correctly compressed.
+        // Also compress the bytes properly, so that they get past decompression and reach the record parser.
         error(&wrapped(codec, count, &compression::compress(codec, None, &payload).unwrap()));
     }
 
@@ -116,7 +117,7 @@ fn decompression_bombs_stop_at_the_limit() {
         if codec != Compression::None {
             assert_eq!(payload(&batch, LIMIT).unwrap_err(), BatchError::TooLarge(LIMIT), "{codec:?}");
         }
-        // One record that fills all bytes, and a second one that is missing.
+        // Check the streaming reader too, with a batch that announces two records but holds only one, of 8 MiB.
         let record = [b"\x80\x80\x80\x08\0\0\0\x01\xe2\xff\xff\x07", &zeros[..]].concat();
         let bytes = wrapped(codec, 2, &compression::compress(codec, None, &record).unwrap());
         let expected = if codec == Compression::None { None } else { Some(BatchError::TooLarge(LIMIT)) };

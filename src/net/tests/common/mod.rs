@@ -1,6 +1,6 @@
 //! A service that does what its requests ask for, and a client for it.
 
-#![allow(dead_code, missing_docs, reason = "each test file uses a part of it")]
+#![allow(dead_code, missing_docs, reason = "each test file uses only part of this module")]
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -19,7 +19,7 @@ use tokio::sync::{oneshot, watch};
 
 /// The first byte of a request selects what the service does. `ECHO` returns the request.
 pub const ECHO: u8 = b'e';
-/// Responds when [`Tester::release`] is called with the second byte.
+/// Responds when [`Tester::release`] is called with the request's second byte.
 pub const LATER: u8 = b'l';
 pub const NOTHING: u8 = b'n';
 /// As [`NOTHING`], but the request takes the service longer to handle than it takes the client to send.
@@ -33,12 +33,12 @@ pub const SHORT: u8 = b's';
 pub const KIB: u8 = b'k';
 /// Responds with the chunks of `Tester::file`.
 pub const FILE: u8 = b'f';
-/// Responds, but keeps the frame.
+/// Responds, but keeps the request's frame in `Tester::held`.
 pub const HOLD: u8 = b'h';
 /// Responds, and mutes the connection for as many tenths of a second as the second byte says.
 pub const THROTTLE: u8 = b't';
 pub const PANIC: u8 = b'p';
-/// Panics in the part that may overlap with later requests.
+/// Panics in the future of a deferred response (`RequestOutcome::Later`).
 pub const PANIC_LATER: u8 = b'q';
 
 #[derive(Default)]

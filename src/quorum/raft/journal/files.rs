@@ -44,8 +44,8 @@ struct JournalFile {
     last: u64,
 }
 
-/// The sort key of a journal file. Earlier versions named a file by its first entry and a counter; such files sort
-/// before all numbered ones.
+/// The sort key of a journal file. Earlier versions of Ottla named a file by its first entry and a counter; such files
+/// sort before all numbered ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FileOrder {
     Legacy { first: u64, count: u64 },
@@ -102,7 +102,7 @@ impl Files {
         self.write(last, out)
     }
 
-    /// Defers entries without records: they are written with the next ones.
+    /// Buffers entries until the next append writes them. Meant for entries that hold no metadata records.
     pub(super) fn append_deferred(&mut self, entries: &[Entry]) {
         self.deferred.extend(entries.iter().cloned());
     }
@@ -228,7 +228,7 @@ fn whole_chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
 /// it computes the checksum only if the bytes look like the start of a chunk.
 fn begins_with_chunk(bytes: &[u8]) -> bool {
     let begins = match bytes.get(HEADER..).and_then(<[u8]>::split_first) {
-        // The number of entries, then the first one's term, whose high bytes are zero.
+        // Skip the entry count (a varint), and check that the four high bytes of the first entry's term are zero.
         Some((&APPENDED, rest)) => {
             let count = rest.iter().take(5).position(|byte| byte & 0x80 == 0);
             count.and_then(|at| rest.get(at + 1..at + 5)).is_some_and(|high| high == [0; 4])

@@ -86,7 +86,7 @@ fn history(seed: u64) {
             }
         }
         drop(journal);
-        // A power cut during the write: only a prefix of the chunk reaches the disk.
+        // Simulate a power cut: keep only a prefix of what this step wrote. Reopening should then discard the step.
         if dice.below(4) == 0 {
             let (path, len) = last_file(dir.path()).unwrap();
             let since = file.filter(|(before, _)| *before == path).map_or(0, |(_, len)| len);

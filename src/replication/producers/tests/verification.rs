@@ -1,4 +1,4 @@
-//! Verifications and late markers, as with transaction version 2 (KIP-890).
+//! Verification that a partition is part of a transaction, and rejection of late markers (KIP-890).
 
 use model::{ProducerIdAndEpoch, VerificationGuard};
 
@@ -35,13 +35,13 @@ fn the_first_append_of_a_transaction_needs_a_verification() {
     let mut log = Producers::default();
     let first = in_transaction(0, 0, 1);
     assert_eq!(append(&mut log, &first, TransactionCheck::Ongoing), NOT_ONGOING);
-    assert_eq!(append(&mut log, &first, verified(7)), NOT_ONGOING, "this verification was never started");
+    assert_eq!(append(&mut log, &first, verified(7)), NOT_ONGOING, "an unknown guard should be rejected");
     assert_eq!(verify(&mut log, 0, 0, 7), Ok(verified(7)));
     assert_eq!(verify(&mut log, 0, 1, 8), Ok(verified(7)), "the next batch should share the verification");
     assert_eq!(append(&mut log, &first, verified(7)), Ok(0));
     assert_eq!(verify(&mut log, 0, 1, 9), Ok(TransactionCheck::Ongoing));
     assert_eq!(append(&mut log, &in_transaction(0, 1, 1), TransactionCheck::Ongoing), Ok(1));
-    assert_eq!(append(&mut log, &first, TransactionCheck::Ongoing), Ok(0), "a duplicate");
+    assert_eq!(append(&mut log, &first, TransactionCheck::Ongoing), Ok(0), "a duplicate should keep its offset");
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn a_marker_invalidates_verifications() {
     let late = in_transaction(0, 0, 1);
     assert_eq!(append(&mut log, &late, verified(7)), NOT_ONGOING, "the abort should invalidate the verification");
     assert_eq!(verify(&mut log, 0, 0, 8), Ok(verified(8)));
-    assert_eq!(append(&mut log, &late, verified(7)), NOT_ONGOING, "another transaction's verification does not count");
+    assert_eq!(append(&mut log, &late, verified(7)), NOT_ONGOING, "the old guard should still be rejected");
     assert_eq!(append(&mut log, &late, verified(8)), Ok(1));
 }
 
@@ -71,7 +71,7 @@ fn a_fenced_producer_cannot_start_a_verification() {
     let mut log = Producers::default();
     log.append(&marker(3, false, 0), Offset(0));
     assert_eq!(verify(&mut log, 2, 0, 7), Err(ErrorCode::InvalidProducerEpoch));
-    assert_eq!(append(&mut log, &in_transaction(2, 0, 1), TransactionCheck::Ongoing), FENCED, "not INVALID_TXN_STATE");
+    assert_eq!(append(&mut log, &in_transaction(2, 0, 1), TransactionCheck::Ongoing), FENCED, "fencing should prevail");
 }
 
 #[test]
@@ -80,12 +80,12 @@ fn a_late_marker_does_not_end_the_next_transaction() {
     let ends = |log: &mut Producers, epoch, check| append(log, &marker(epoch, true, 0), check).map(|_| ());
     let fenced = Err(ErrorCode::InvalidProducerEpoch);
     append(&mut log, &in_transaction(0, 0, 1), TransactionCheck::EpochOnly).unwrap();
-    assert_eq!(ends(&mut log, 0, TransactionCheck::BumpedEpoch), fenced, "the epoch was not bumped");
+    assert_eq!(ends(&mut log, 0, TransactionCheck::BumpedEpoch), fenced, "a marker should need a bumped epoch");
     assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()));
     assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()), "a retried marker should be accepted");
     append(&mut log, &in_transaction(1, 0, 1), TransactionCheck::EpochOnly).unwrap();
     assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), fenced);
-    assert_eq!(ends(&mut log, 1, TransactionCheck::EpochOnly), Ok(()), "no bump before transaction version 2");
+    assert_eq!(ends(&mut log, 1, TransactionCheck::EpochOnly), Ok(()), "transaction version 1 should need no bump");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Random bytes never cause a panic, and consumers can read every batch that is accepted.
+//! Random bytes never cause a panic, and consumers can read every client batch that passes validation.
 
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -25,7 +25,8 @@ pub(super) fn groups(segments: &[SegmentSize], max_log: u64, max_index: u64, end
             let fits = sum.log + segment.log <= max_log
                 && sum.offset_index + segment.offset_index <= max_index
                 && sum.time_index + segment.time_index <= max_index
-                // Indexes store relative offsets in 31 bits. Empty segments are exempt from this limit.
+                // Indexes store relative offsets in 31 bits, so limit the group's offset range. Empty segments are
+                // exempt.
                 && (segment.log == 0 || last.0 - sum.base.0 <= i64::from(i32::MAX));
             if fits {
                 range.end = at + 1;
@@ -49,7 +50,7 @@ mod tests {
         SegmentSize { base: Offset(base), log, offset_index: index, time_index: time }
     }
 
-    /// The end of each group, where the next one starts.
+    /// Returns the end index of each group, and checks that the next group starts there.
     fn ends(segments: &[SegmentSize], max_log: u64, max_index: u64, end: Offset) -> Vec<usize> {
         let groups = groups(segments, max_log, max_index, end);
         assert!(groups.windows(2).all(|pair| pair[0].end == pair[1].start));

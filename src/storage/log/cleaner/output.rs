@@ -57,7 +57,8 @@ impl Output {
         let (len, last) = (bytes.len() as u64, batch.last_offset());
         let mut position = self.position();
         let is_far = u64::try_from(last.0 - self.current.base.0).unwrap_or(0) > MAX_POSITION;
-        // Roll if the segment would overflow: recompression can grow records. Never roll an empty segment.
+        // Roll if the segment would overflow, as it may when recompression enlarges batches. Never roll an empty
+        // segment.
         if position > 0 && (position + len > self.max_segment_bytes || is_far) {
             self.next_segment(batch.base_offset())?;
             position = 0;

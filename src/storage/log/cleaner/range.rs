@@ -62,7 +62,7 @@ impl LogState {
         first: impl Fn(usize) -> io::Result<Option<Timestamp>>,
     ) -> io::Result<CleanableRange> {
         let checkpoint = self.checkpoint.unwrap_or(self.start);
-        // A checkpoint outside of the log is outdated: the log was truncated, or its start offset has advanced.
+        // Ignore a checkpoint outside of the log: the log was truncated, or its start offset has advanced.
         let first_dirty = if (self.start..=self.end).contains(&checkpoint) { checkpoint } else { self.start };
         let active = self.segments.last().map_or(self.start, |(base, _)| *base);
         let dirty = self.between(first_dirty, active);
@@ -153,7 +153,7 @@ mod tests {
     fn segments_below_the_cleaner_checkpoint_are_clean() {
         let at = |offset| LogState { checkpoint: Some(Offset(offset)), ..state() };
         assert_eq!(range_of(&at(20)), (20, 30, 200, 100, false));
-        assert_eq!(range_of(&at(25)), (25, 30, 300, 100, false), "a partly dirty segment counts as clean and as dirty");
+        assert_eq!(range_of(&at(25)), (25, 30, 300, 100, false), "a partly dirty segment should count in both sizes");
         assert_eq!(range_of(&at(30)), (30, 30, 300, 0, false));
         assert_eq!(range_of(&at(33)), (33, 30, 400, 0, false));
         assert_eq!(range_of(&at(36)), (0, 30, 0, 300, false), "a checkpoint after the log end should be ignored");

@@ -55,8 +55,8 @@ impl RecordFilter<'_> {
                 Marker::Obsolete => (true, None),
             },
         };
-        // A reader in the middle of a transaction still needs its marker. So the marker is removed later than the
-        // records, like a tombstone.
+        // Keep an obsolete marker until its delete horizon, like a tombstone: a consumer that has already read some of
+        // the transaction's records still needs the marker.
         let is_over = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
         Ok(BatchRetention {
             drop_records: obsolete && (!batch.is_control() || is_over),

@@ -42,7 +42,7 @@ pub(super) fn filter_batch(
             records_kept: 0,
         });
     }
-    // Reads the records twice instead of holding them: a batch can be large.
+    // A batch can be large, so read its records twice instead of buffering them: first to select, then to copy.
     let (mut should_retain, mut kept, mut tombstones) = (Vec::new(), 0, false);
     for_each_record(batch, MAX_BYTES, |record| -> Result<(), BatchError> {
         let keep = record_filter.should_retain(batch, retention, &record);
@@ -87,7 +87,7 @@ pub(super) fn filter_batch(
 
 fn nothing(batch: &Batch<'_>, retention: BatchRetention) -> Kept {
     match retention.keep_empty {
-        // The batch is empty already.
+        // A batch that is already empty needs no rewrite.
         true if batch.count() == 0 => Kept::Verbatim,
         true => Kept::Rewritten(Bytes::copy_from_slice(&empty_batch_header(batch))),
         false => Kept::Nothing,

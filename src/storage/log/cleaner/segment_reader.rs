@@ -8,7 +8,7 @@ use model::batch::{Batches, LOG_OVERHEAD};
 
 use crate::log::scan::check_large;
 
-/// A segment's batches, from a position on.
+/// A reader of a segment's batches that starts at a given file position.
 pub(super) struct SegmentReader {
     file: Arc<File>,
     position: u64,
@@ -21,7 +21,7 @@ impl SegmentReader {
         Self { file, position, size }
     }
 
-    /// Returns whether all batches are read.
+    /// Returns whether all batches have been read.
     pub(super) fn is_over(&self) -> bool {
         self.position >= self.size
     }

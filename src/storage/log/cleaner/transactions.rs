@@ -24,7 +24,7 @@ pub(super) struct Transactions {
 #[derive(Debug)]
 struct Aborted {
     txn: AbortedTxn,
-    /// A batch of the transaction was read, so its marker is needed.
+    /// True once a batch of the transaction has been read. The abort marker is then still needed.
     met: bool,
 }
 
@@ -66,7 +66,7 @@ impl Transactions {
         self.advance(batch.last_offset());
         let content = payload(batch, LARGEST)?;
         let Some(record) = content.records().next().transpose()? else {
-            // An earlier compaction emptied the batch; it is only retained for its producer's state.
+            // An earlier compaction emptied this batch, so there is no marker left to keep.
             return Ok(Marker::Obsolete);
         };
         let is_needed = match ControlRecord::of(&record)?.kind {

@@ -7,7 +7,7 @@ use super::keyed::*;
 use super::kit::*;
 use crate::log::{CleanError, CleanStep, CleanerConfig, Log, LogConfig};
 
-/// Appends `count` batches of two records, with ten different keys, and rolls.
+/// Appends `count` batches of two records each, cycling through ten keys. Then rolls a new segment.
 fn fill(log: &Log, count: usize) {
     for n in 0..count {
         let (one, two) = (format!("k{}", n % 5), format!("l{}", n % 5));
@@ -220,7 +220,7 @@ fn idempotent_producers_continue_after_a_compaction() {
     compact(&log, NOW);
     assert_eq!(one_line(&log), "55:empty 57:empty 59:empty 60:a=z 61:b=z");
     let log = reopen(dir.path(), false, &log);
-    // Without snapshots, the producer state comes from the batches.
+    // Delete the producer snapshots, so that recovery has to rebuild the producer state from the batches.
     for entry in host::fs::list_dir(dir.path()).unwrap().iter().filter(|entry| entry.name.ends_with(".snapshot")) {
         host::fs::remove_file(&entry.path).unwrap();
     }

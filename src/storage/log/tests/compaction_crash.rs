@@ -56,7 +56,7 @@ fn committed(log: &Log) -> Vec<(String, String)> {
     for (offset, record) in read_contents(log, log.start_offset(), 1 << 20) {
         let Some((key, value)) = record.split_once('=') else { continue };
         let is_aborted = aborted.iter().any(|txn| {
-            // Only producer 1 writes the value "aborted", and it aborts all its transactions.
+            // The value stands in for the producer id: only producer 1 aborts transactions, and it writes "aborted".
             value == "aborted" && (txn.first_offset.0..=txn.last_offset.0).contains(&offset)
         });
         if !is_aborted {
@@ -119,7 +119,7 @@ fn a_crash_while_segments_are_copied_loses_nothing() {
             break;
         }
     }
-    assert!(steps > 20, "{steps}");
+    assert!(steps > 20, "the compaction should take more than 20 steps, but took {steps}");
     assert_eq!(committed(&log), expected);
 }
 
@@ -132,7 +132,7 @@ fn obstructed(name: &str, shape: &(LogConfig, Option<u64>)) -> bool {
     let result = finish(begin_as(&log, shape));
     let removed = host::fs::remove_dir_all(dir.path().join(name));
     match result {
-        // The directory may have been mistaken for an index, and renamed.
+        // Do not check `removed`: the compaction may have mistaken the directory for an index, and renamed it.
         Ok(_) => return false,
         Err(error) => assert!(matches!(error, CleanError::Storage(StorageError::Io(_))), "{name}: {error:?}"),
     }
@@ -158,7 +158,7 @@ fn a_crash_while_segments_are_swapped_loses_nothing() {
                 }
             }
         }
-        assert!(failed > 16, "{failed}");
+        assert!(failed > 16, "more than 16 obstructed compactions should fail, but only {failed} did");
     }
 }
 
@@ -186,7 +186,7 @@ fn a_crash_while_swap_files_are_renamed_loses_nothing() {
 
 #[test]
 fn a_second_crash_during_recovery_loses_nothing() {
-    // The second of two new segments is complete, the first one is not: the swap is incomplete.
+    // Set up an interrupted swap of two new segments: the second is already `.swap`, the first is still `.cleaned`.
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
     let expected = committed(&log);

@@ -21,7 +21,8 @@ enum Step {
     /// A transaction with one batch for each key, and whether it is committed.
     Transact(usize, Vec<u8>, bool),
     Roll,
-    /// Starts a compaction with an offset map for this many keys, and does this many steps.
+    /// Starts a compaction and runs part of it. The fields are the offset map's capacity in keys, and the number of
+    /// steps to run.
     Begin(u64, usize),
     /// Continues the compaction for this many steps.
     Continue(usize),
@@ -57,7 +58,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..70)
 }
 
-/// A record for a read_committed reader: offset, key, and value, or `None` for a tombstone.
+/// A record as a read_committed reader sees it: offset, key, and value (`None` for a tombstone).
 type Record = (i64, String, Option<String>);
 
 struct World {
@@ -82,7 +83,7 @@ impl World {
 
     fn write(&mut self, producer: usize, records: &[(String, String)], in_a_transaction: bool) -> i64 {
         let (sequence, _) = self.producers[producer];
-        // Transactional producers have ids of their own.
+        // Add 100 to keep the ids of transactional producers distinct from those of idempotent ones.
         let id = producer as i64 + if in_a_transaction { 100 } else { 0 };
         let settings = match in_a_transaction {
             true => in_transaction(id, sequence),
@@ -116,7 +117,7 @@ impl World {
                 self.commit(first, records);
             }
             Step::Retry(producer) => {
-                // Transactional producers do not retry here.
+                // Skip the step unless the producer has a non-transactional batch to resend.
                 let (_, Some((bytes, first))) = self.producers[*producer].clone() else { return };
                 if model::batch::Batch::first(&bytes).unwrap().is_transactional() {
                     return;
@@ -160,7 +161,7 @@ impl World {
                 self.log = reopen(self.dir.path(), true, &self.log);
             }
             Step::Crash => {
-                // The compaction's files stay, as after a crash.
+                // Leak the running compaction instead of dropping it, so that its files stay behind as in a crash.
                 let left = self.cleaning.take();
                 self.log = reopen(self.dir.path(), false, &self.log);
                 std::mem::forget(left);
@@ -212,7 +213,7 @@ impl World {
         for record in self.records.iter().filter(|(offset, ..)| *offset >= from) {
             expected.insert(record.1.clone(), record.clone());
         }
-        // A key whose last record is a tombstone may have disappeared entirely.
+        // Allow a key to be missing if its last record is a tombstone, which compaction may have removed.
         let is_gone = |key: &str| !table.contains_key(key);
         expected.retain(|key, (_, _, value)| value.is_some() || !is_gone(key));
         assert_eq!(table, expected);

@@ -78,7 +78,7 @@ pub(super) fn read_contents(log: &Log, mut from: Offset, max: usize) -> Vec<(i64
         for batch in Batches::new(&bytes) {
             let batch = batch.unwrap();
             batch.check_crc().unwrap();
-            assert!(batch.last_offset() >= from, "a read should not return a batch that ends below its offset");
+            assert!(batch.last_offset() >= from, "no batch should end below the fetch offset");
             let text = |bytes: Option<&[u8]>| String::from_utf8_lossy(bytes.unwrap_or(b"-")).into_owned();
             if batch.count() == 0 {
                 found.push((batch.last_offset().0, "empty".to_owned()));
@@ -101,7 +101,7 @@ pub(super) fn read_contents(log: &Log, mut from: Offset, max: usize) -> Vec<(i64
     }
 }
 
-/// The whole log on one line.
+/// Formats the whole log as one line.
 pub(super) fn one_line(log: &Log) -> String {
     let all = read_contents(log, log.start_offset(), 1 << 20);
     all.iter().map(|(offset, record)| format!("{offset}:{record}")).collect::<Vec<_>>().join(" ")

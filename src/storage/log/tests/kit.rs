@@ -82,7 +82,7 @@ pub(super) fn records(log: &Log, mut from: Offset, max: usize) -> Vec<(i64, Stri
             }
             from = batch.next_offset();
         }
-        assert!(from <= slice.next_offset, "{from} {slice:?}");
+        assert!(from <= slice.next_offset, "the batches end at {from}, beyond the next offset of {slice:?}");
         from = slice.next_offset;
     }
 }

@@ -16,7 +16,7 @@ enum Step {
     NextEpoch,
     Roll,
     Flush,
-    /// Truncates this many offsets.
+    /// Truncates up to this many offsets from the end of the log.
     Truncate(i64),
     /// Raises the log start offset by this much.
     DeleteRecords(i64),
@@ -112,7 +112,7 @@ impl World {
             Step::Roll => self.log.roll(NOW).unwrap(),
             Step::Flush => self.log.flush(self.log.end_offset()).unwrap(),
             Step::Truncate(back) => {
-                // Replicas only truncate between batches.
+                // Replicas only truncate between batches, so round the offset up to a batch boundary.
                 let to = (self.end - back).max(self.start);
                 let to = self.batches.iter().map(|(base, _)| *base).find(|base| *base >= to).unwrap_or(self.end);
                 self.log.truncate_to(Offset(to), NOW).unwrap();
@@ -153,7 +153,7 @@ impl World {
             }
             Step::ReadUpTo(from, back, max) => self.read_up_to(from, back, max),
         }
-        // Retention may have deleted all records, and a restart drops a gap at the end.
+        // A restart drops an offset gap at the end of the log, so lower the expected log end offset to match.
         if let Some((_, last)) = self.batches.last()
             && matches!(step, Step::Close | Step::Crash(_))
             && self.log.end_offset().0 < self.end

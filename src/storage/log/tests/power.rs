@@ -54,7 +54,8 @@ struct World {
     /// the bit is 0, the next one writes to the same log.
     last: Option<(u64, u64)>,
     name: &'static str,
-    /// The topics in the simulated cluster metadata. A topic is added or removed here before its log is.
+    /// The topics in the simulated cluster metadata. A topic is added or removed here before its log is created
+    /// or deleted.
     topics: BTreeMap<TopicPartition, (TopicId, ExpectedLog)>,
     /// The number of log directories, and the assigned directory of each moved log.
     dirs: u64,
@@ -96,7 +97,8 @@ impl World {
     fn start(&mut self) {
         let config = LogManagerConfig {
             recovery_threads_per_dir: std::num::NonZeroUsize::MIN,
-            // One thread per directory. With two directories, a seed need not give the same history each time.
+            // Use one recovery thread per directory to keep histories reproducible. Two directories still mean two
+            // threads, so the same seed may then give different histories.
             ..LogManagerConfig::new(
                 NodeId(1),
                 (0..self.dirs).map(|dir| self.root.path().join(dir.to_string())).collect(),
@@ -242,7 +244,7 @@ impl World {
                 }
                 self.history.push("clean restart".to_owned());
                 if self.dice.below(2) == 0 {
-                    // The power cut comes while the broker is down.
+                    // Cut the power now, while the broker is down.
                     self.disk.cut_in(0);
                 } else {
                     self.start();
@@ -284,7 +286,7 @@ impl World {
 
 fn listing(root: &Path) -> Vec<String> {
     if !host::fs::exists(root) {
-        return vec!["is not there".to_owned()];
+        return vec!["the log directory is missing".to_owned()];
     }
     let dirs = host::fs::list_dir(root).unwrap().into_iter().filter(|entry| entry.is_dir);
     let files = |dir: host::fs::DirEntryInfo| {

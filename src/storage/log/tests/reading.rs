@@ -1,4 +1,4 @@
-//! Reads by offset, and offsets by timestamp.
+//! Tests reading from an offset, and looking up offsets by timestamp.
 
 use model::batch::{BatchSettings, Batches, Compression};
 use model::{LeaderEpoch, Offset, Timestamp};
@@ -105,7 +105,7 @@ fn offsets_are_found_by_timestamp() {
     let at = |ms: i64| Timestamp(ms);
     assert_eq!(log.offset_for_timestamp(at(0)).unwrap(), None);
     assert_eq!(log.max_timestamp_offset().unwrap(), None);
-    // Batches of three records, some out of order, some compressed.
+    // Append batches of three records. Some have out-of-order timestamps, and some are compressed.
     let times: Vec<i64> = (0..120).map(|i| 1000 + (i * 37 % 120) * 10 + i * 20).collect();
     for (i, time) in times.iter().enumerate() {
         let compression = if i % 3 == 0 { Compression::Lz4 } else { Compression::None };

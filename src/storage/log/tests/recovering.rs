@@ -146,7 +146,7 @@ fn missing_and_corrupt_indexes_are_rebuilt() {
             assert_eq!(content(&dir), good, "{number} {path:?}");
         }
     }
-    // After a clean shutdown, only the last index entries are checked.
+    // After a clean shutdown, only the last index entries are checked, so corrupt each index by padding it with zeros.
     for path in indexes() {
         File::open_rw(&path).unwrap().set_len(10 << 20).unwrap();
         assert_eq!(records(&clean(&dir, small()), Offset(0), 1000), all);

@@ -117,7 +117,7 @@ fn retention_raises_the_log_start_offset_before_it_deletes_segments() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir, LogConfig { retention_bytes: 0, ..small() }, 100);
     log.set_high_watermark(log.end_offset());
-    // A directory in the way stops the deletion at its first rename.
+    // Make the deletion fail: create a directory under the name that the first segment would be renamed to.
     host::fs::create_dir_all(dir.path().join("00000000000000000000.log.deleted")).unwrap();
     assert!(log.enforce_retention(NOW).is_err());
     assert_eq!((log.start_offset(), log.first_segment_base()), (Offset(100), Offset(100)));

@@ -10,7 +10,7 @@ fn compacted(delete: bool) -> LogConfig {
     LogConfig { compact: true, delete, ..LogConfig::default() }
 }
 
-/// Appends a record and commits it.
+/// Appends a record and advances the high watermark past it.
 fn put(log: &Log, key: &str, value: &str) {
     let base_offset = log.end_offset();
     let mut batch =
@@ -71,7 +71,7 @@ fn the_log_with_the_highest_dirty_ratio_is_compacted_first() {
     }
 }
 
-/// Several cleaner threads and the housekeeping write the same file.
+/// In a broker, several cleaner threads and the periodic housekeeping all write `cleaner-offset-checkpoint`.
 #[test]
 fn concurrent_writes_of_a_checkpoint_are_serialized() {
     let root = tempfile::tempdir().unwrap();

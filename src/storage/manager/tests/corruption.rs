@@ -87,7 +87,7 @@ struct Node {
 }
 
 impl Node {
-    /// Three partitions in the first of two directories. The first partition will be corrupted.
+    /// Creates three partitions in the first of two log directories. The first partition will be corrupted.
     fn start(compact: bool) -> Self {
         let root = tempfile::tempdir().unwrap();
         let logs = open(root.path(), 2);
@@ -144,7 +144,7 @@ impl Node {
         format!("{} byte {byte} bit {bit}", file.name)
     }
 
-    /// Reports an error to the log manager, like a broker.
+    /// Returns the value on success. Reports a storage error to the log manager, as a broker would.
     fn note<T>(&self, done: Result<T, impl Into<ReadError>>) -> Option<T> {
         match done.map_err(Into::into) {
             Ok(done) => Some(done),
@@ -279,7 +279,8 @@ fn any_flipped_bit_affects_only_its_own_partition() {
     }
 }
 
-/// A partition with ten batches in one segment, and the position of each batch.
+/// Creates a partition with ten batches in one segment, and an empty second partition. Returns the first partition's
+/// log, its segment file, and the position of each batch.
 fn ten(logs: &LogManager) -> (Arc<Log>, File, Vec<u64>) {
     let (log, _) = make(logs, &at("t", 0));
     make(logs, &at("t", 1));

@@ -56,7 +56,7 @@ fn cordoned_directories_get_no_new_logs_unless_all_are_cordoned() {
 }
 
 #[test]
-fn logs_of_a_failed_directory_are_created_in_another_one() {
+fn new_logs_go_to_another_directory_if_the_chosen_one_fails() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 2);
     host::fs::remove_dir_all(root.path().join("0")).unwrap();

@@ -90,7 +90,7 @@ fn a_clean_shutdown_syncs_the_leader_epochs_of_an_idle_partition() {
         assert!(host::fs::exists(left.path().join("0").join(CLEAN_SHUTDOWN_FILE)));
         let logs = LogManager::open(config(left.path(), 1), now()).unwrap();
         logs.load(|_| LogConfig::default(), |_, found| found != Some(id), |_| None, now()).unwrap();
-        assert_eq!(logs.get(&at).unwrap().latest_epoch(), Some(LeaderEpoch(0)), "{seed}");
+        assert_eq!(logs.get(&at).unwrap().latest_epoch(), Some(LeaderEpoch(0)), "seed {seed}");
     }
 }
 

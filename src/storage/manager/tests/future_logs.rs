@@ -1,4 +1,4 @@
-//! Moves between log directories, and every state that a crash can leave.
+//! Tests of moving a log between log directories, including every state that a crash can leave.
 
 use super::*;
 use crate::log::{CleanerConfig, CopyStep};
@@ -119,7 +119,7 @@ fn copying_to_a_future_log_resumes_after_a_crash() {
     let _ = log_move.future.copy_from(&log_move.current, 300, now()).unwrap();
     let copied = log_move.future.end_offset();
     assert!(copied > Offset(3) && copied < Offset(10));
-    // The metadata already assigns the new directory, but the future log has not caught up yet.
+    // Restart with metadata that already assigns the new directory, although the future log has not caught up yet.
     let (target, name) = (log_move.dir(1).id(), log_move.at.clone());
     let (_root, logs, loaded) = log_move.restart(Some(target));
     assert_eq!((loaded.logs, loaded.future_logs), (1, 1));
@@ -157,7 +157,7 @@ fn a_future_log_without_a_current_one_waits_while_a_directory_is_offline() {
     let (name, id, target) = (log_move.at.clone(), log_move.id, log_move.dir(1).id());
     let LogMove { root, logs, current, future, .. } = log_move;
     drop((logs, current, future));
-    // A path that cannot be opened as a directory.
+    // Take directory 0 offline by replacing it with a regular file.
     host::fs::rename(root.path().join("0"), root.path().join("elsewhere")).unwrap();
     host::fs::write_atomically(root.path().join("0"), b"").unwrap();
     let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
@@ -169,7 +169,8 @@ fn a_future_log_without_a_current_one_waits_while_a_directory_is_offline() {
 
 #[test]
 fn of_two_current_logs_the_one_in_the_assigned_directory_is_kept() {
-    // The state that Apache Kafka leaves when it is killed between its two renames: it renames the future log first.
+    // Reproduce the state after Apache Kafka is killed during the swap: it has renamed the future log, but not yet the
+    // current one.
     let log_move = LogMove::begin();
     catch_up(&log_move.future, &log_move.current);
     log_move.future.rename_dir(log_move.root.path().join("1/t-0")).unwrap();
@@ -281,7 +282,7 @@ fn a_recreated_topic_ignores_the_moves_of_the_deleted_one() {
     let log_move = LogMove::begin();
     let LogMove { logs, at, .. } = &log_move;
     logs.failed(at, &StorageError::Failed("pulled out".into()));
-    // The future log belongs to the deleted topic, whose current log is in the offline directory.
+    // Recreate the topic with a new id while its old log is offline. The old topic's future log must not be reused.
     let new = logs.get_or_create(at, host::random::uuid(), None, &LogConfig::default()).unwrap();
     assert_eq!((range(&new), logs.future_log(at).is_none()), ((0, 0, 0), true));
 

@@ -34,7 +34,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, brokers: usize
     let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
     let lagging = |is_below: bool| {
         select(&|partition| {
-            // Brokers cap min.insync.replicas at the number of replicas.
+            // Cap min.insync.replicas at the number of replicas, as brokers do.
             let required = min_isr.min(partition.replicas.len());
             partition.leader.is_some()
                 && !partition.lagging().is_empty()

@@ -47,7 +47,7 @@ impl Member {
         let mut task = Task { cluster, membership, publisher, failing_since: None };
         host::task::spawn(async move {
             if let Err(error) = task.run(received).await {
-                // The receiver is gone if the command has already ended.
+                // Ignore a send error: the receiver is gone if the command has already ended.
                 let _ = failed.send(error);
             }
         });
@@ -203,7 +203,8 @@ impl Task {
                 self.membership.set_ids(topics.iter().map(|it| (leaders::name(it), Uuid(it.topic_id))).collect());
                 Ok(())
             }
-            // The topics may be in the middle of being deleted or created.
+            // A topic may be in the middle of being deleted or created. Keep the known ids: `heartbeat` repeats the
+            // lookup while an assigned id is unknown.
             Err(error) if error.is_transient() => Ok(()),
             Err(error) => Err(error),
         }
@@ -234,12 +235,12 @@ impl Task {
                 Err(error) => return Err(error),
             };
             let failed = results.into_values().filter_map(Result::err);
-            // A deleted topic needs no offset.
+            // Ignore the errors for deleted topics, which need no committed offsets.
             let is_deleted = |code: i16| code == ErrorCode::UnknownTopicOrPartition.code();
             let mut failed = failed.filter(|it| !matches!(it, ToolError::Kafka { code, .. } if is_deleted(*code)));
             match failed.next() {
                 None => return Ok(()),
-                // The next heartbeat gets the same error, and makes the member rejoin.
+                // Give up on the commit. The next heartbeat gets the same error, and makes the member rejoin.
                 Some(ToolError::Kafka { code, .. }) if is_removed(code) => return Ok(()),
                 // The response with the current member epoch was lost. Send a heartbeat to learn the epoch.
                 Some(ToolError::Kafka { code, .. })

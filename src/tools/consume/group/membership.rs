@@ -22,7 +22,7 @@ const LEAVE: i32 = -1;
 /// The partitions that a member may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
-    /// Incremented each time the coordinator removes the member, which then owns nothing and cannot commit.
+    /// How often the coordinator has removed the member. A removed member owns nothing and cannot commit.
     pub term: u32,
     pub partitions: BTreeSet<TopicPartition>,
 }

@@ -1,4 +1,4 @@
-//! The new offsets of `ottla group seek`.
+//! Computes the offsets that `ottla group seek` moves a group to.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -1,9 +1,10 @@
 //! Selects the members that give and receive partitions when the subscribers of one topic are balanced
 //! (`MemberAssignmentBalancer`).
 //!
-//! Subscribers are sorted by load. One range of this list grows from the least loaded end: each of its members receives
-//! one partition in turn, then the range's level (the load of its members) rises by one. A second range grows from the
-//! most loaded end in the same way, downwards. When the levels differ by at most one, the balance cannot improve.
+//! Subscribers are sorted by load, which is their number of assigned partitions. One range of this list grows from the
+//! least loaded end: each of its members receives one partition in turn, then the range's level (the load of its
+//! members) rises by one. A second range grows from the most loaded end in the same way, downwards. When the levels
+//! differ by at most one, the balance cannot improve.
 
 /// The two ranges over the subscribers of one topic.
 pub(super) struct Balancer {

@@ -91,7 +91,7 @@ impl Parser<'_> {
             }
             let low = self.class_char()?;
             let mut high = low;
-            // A dash before the closing bracket is literal.
+            // A dash before the closing bracket is literal, so do not parse it as a range.
             if self.rest.starts_with('-') && !self.rest.starts_with("-]") {
                 self.next();
                 high = self.class_char()?;
@@ -113,7 +113,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses a class such as `[:alpha:]` inside of brackets.
+    /// Parses a class such as `[:alpha:]` inside brackets.
     fn posix(&mut self) -> ParseResult<Option<ClassUnicode>> {
         let Some(inside) = self.rest.strip_prefix("[:").filter(|_| self.may_have_posix) else { return Ok(None) };
         let Some((name, rest)) = inside.split_once(":]") else {
@@ -156,7 +156,7 @@ impl Parser<'_> {
             None if !name.is_empty() && !name.contains(' ') && ELSEWHERE.contains(&format!(" {name} ")) => of(&[]),
             None => return Err(errors::CHAR_RANGE),
         };
-        // RE2/J has no case folding table for `Ll`.
+        // RE2/J has no case folding table for `Ll`, so do not fold that category here either.
         let class = if name == "Ll" { class } else { self.folded(class) };
         Ok(signed(class, negated != inverse))
     }

@@ -1,11 +1,11 @@
-//! Escape sequences.
+//! Parses the escape sequences of RE2 regular expressions.
 
 use regex_syntax::hir::{Hir, Look};
 
 use super::{ParseResult, Parser, errors};
 
 impl Parser<'_> {
-    /// Parses an escape sequence outside of a class, after the backslash.
+    /// Parses an escape sequence outside a character class, after the backslash.
     pub(super) fn escaped(&mut self) -> ParseResult<()> {
         let Some(c) = self.rest.chars().next() else { return Err(errors::BACKSLASH) };
         let look = match c {
@@ -37,7 +37,7 @@ impl Parser<'_> {
         let is_octal = |c: &char| ('0'..='7').contains(c);
         let Some(c) = self.next() else { return Err(errors::BACKSLASH) };
         match c {
-            // A single digit would be a backreference, which RE2 does not support.
+            // Reject a single digit: it would be a backreference, which RE2 does not support.
             '1'..='7' if !self.rest.starts_with(|c| is_octal(&c)) => Err(errors::ESCAPE),
             '0'..='7' => {
                 let mut code = c.to_digit(8).unwrap_or_default();

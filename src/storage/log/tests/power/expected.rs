@@ -16,7 +16,7 @@ struct Record {
     producer: i64,
 }
 
-/// The expected content of a log, according to the calls so far.
+/// The expected content of a log, according to the operations performed on it so far.
 #[derive(Clone, Debug)]
 pub(super) struct ExpectedLog {
     compacted: bool,
@@ -87,11 +87,11 @@ impl ExpectedLog {
         let back = log.end_offset().plus(-(dice.below(25) as i64)).max(log.start_offset());
         let found = log.read(back, 1, log.end_offset(), true).unwrap().read_all().unwrap();
         let base = Batches::new(&found).next().map_or(log.end_offset(), |batch| batch.unwrap().base_offset());
-        // A batch that starts below the log start offset stays.
+        // Truncate nothing if the chosen batch starts below the log start offset.
         let to = if base < log.start_offset() { log.end_offset() } else { base };
         self.former.push(self.records.clone());
-        // Also save the content as compacted: a partial truncation can remove a key's newest record, and the older
-        // records of that key may be gone already.
+        // Also save the log's actual, possibly compacted content: a partial truncation can remove a key's newest
+        // record, and the older records of that key may be gone already.
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
         self.synced.1 = self.synced.1.min(to.0);
@@ -129,7 +129,8 @@ impl ExpectedLog {
         let (start, end) = (log.start_offset().0, log.end_offset().0);
         let found = records(log);
         let promised = self.synced.0.min(self.synced.1);
-        // On a file system without a journal, the first of several segments can disappear, if none was synced.
+        // Accept a higher log start offset only if the file system has no journal and no segment was synced. In that
+        // case the first of several segments can disappear.
         let is_late = start > self.start && (names == Names::Journaled || promised > self.start);
         assert!(!is_late, "the log starts at {start}, but should start at or below {}", self.start);
         let expected = |history: &Vec<Record>| {
@@ -145,7 +146,7 @@ impl ExpectedLog {
                     let is_replaced = |record: &Record| {
                         found.iter().any(|newer| newer.key == record.key && newer.offset > record.offset)
                     };
-                    // Compaction may have removed any record below the log start offset.
+                    // Ignore records below the log start offset: compaction may have removed any of them.
                     let is_wanted = |record: &&Record| record.offset >= self.start;
                     found.iter().filter(is_wanted).all(|record| expected.contains(record))
                         && expected.iter().filter(is_wanted).all(|record| is_kept(record) || is_replaced(record))
@@ -166,7 +167,8 @@ impl ExpectedLog {
         if is_clean && let Some(closed) = self.closed {
             assert!(end >= closed, "the log ends at {end} after a clean shutdown at {closed}");
         }
-        // Leader epochs below the log start offset are removed before the new log start offset is checkpointed.
+        // Skip records below `self.start`. They can reappear without their leader epochs, which are removed before the
+        // new log start offset is checkpointed.
         for record in found.iter().filter(|record| record.offset >= self.start) {
             assert_eq!(log.epoch_at(Offset(record.offset)), Some(LeaderEpoch(record.epoch)), "at {}", record.offset);
             let time = log.offset_for_timestamp(Timestamp(record.timestamp)).unwrap();
@@ -180,19 +182,19 @@ impl ExpectedLog {
         let producers = log.active_producers();
         assert!(producers.iter().all(|producer| producer.last_data_offset.0 < end), "{end}: {producers:?}");
         for id in 0..2 {
-            // A producer's state may be gone if all its records are below the log start offset.
+            // Skip a producer whose records are all below the log start offset: its state may be gone.
             let is_last = |record: &&Record| record.producer == id && record.offset >= self.start;
             let Some(last) = found.iter().rfind(is_last) else { continue };
             let known = producers.iter().find(|producer| producer.producer_id == ProducerId(id));
             let known = known.map_or(-1, |producer| producer.last_data_offset.0);
-            // Compaction may have removed the last record.
+            // Accept a higher offset in a compacted log, where the producer's last record may have been removed.
             assert!(known == last.offset || self.compacted && known > last.offset, "{} {producers:?}", last.offset);
         }
     }
 
     /// Resets the expected content to what survived the power cut.
     pub(super) fn found(&mut self, log: &Log) {
-        // Records below the log start offset can come back after the next power cut.
+        // Keep the records below the log start offset: they can come back after the next power cut.
         self.records.retain(|record| record.offset < log.start_offset().0);
         self.records.extend(records(log));
         self.former.clear();
