@@ -34,9 +34,9 @@ pub async fn read(user: &str) -> Result<String, ToolError> {
 }
 
 async fn typed_twice(user: &str) -> Result<String, ToolError> {
-    prompt(&format!("New password of {user}: "))?;
+    prompt(&format!("New password for {user}: "))?;
     let password = line().await?;
-    prompt("The same again: ")?;
+    prompt("Retype the password: ")?;
     match line().await? == password {
         true => Ok(password),
         false => Err(ToolError::Usage("the passwords differ".to_owned())),

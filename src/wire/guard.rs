@@ -23,6 +23,9 @@ pub enum Malformed {
     /// More entries (array elements and tagged fields) than the limit.
     #[error("more than {0} array elements and tagged fields")]
     TooMany(usize),
+    /// A request combines very long names with very many entries.
+    #[error("its names are too long for this many array elements")]
+    Repeated,
     /// The content of a tagged field does not have the announced size.
     #[error("tagged field {0} does not match its declared size")]
     Tag(u32),
@@ -34,6 +37,10 @@ pub const MAX_ENTRIES: usize = 250_000;
 
 /// Maximum length of a string in bytes. As in Kafka, it also applies to compact strings, whose prefix could hold more.
 pub(crate) const MAX_STRING: usize = i16::MAX as usize;
+
+/// Maximum size of a request's strings if each is counted once per entry that it applies to, such as a topic name once
+/// per partition. Handlers may copy or compare a string that often. Valid topic names alone never reach this limit.
+const MAX_REPEATED_BYTES: usize = 64 << 20;
 
 /// The layout of a message.
 #[derive(Debug)]
@@ -147,14 +154,14 @@ pub(super) use {field, fields, kind, shapes};
 
 /// Checks the body of a request against the layout at this version; returns the number of entries.
 pub fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<usize, Malformed> {
-    let mut walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0, is_request: true };
+    let mut walk = Walk::new(shape, version, body);
     walk.group(shape.fields)?;
-    Ok(walk.entries)
+    if walk.repeated_bytes > MAX_REPEATED_BYTES { Err(Malformed::Repeated) } else { Ok(walk.entries) }
 }
 
 /// Checks the body of a response. Its entries are not limited, because their number grows with the cluster.
 pub(crate) fn check_response(shape: &Shape, version: i16, body: &[u8]) -> Result<(), Malformed> {
-    let mut walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0, is_request: false };
+    let mut walk = Walk { is_request: false, ..Walk::new(shape, version, body) };
     walk.group(shape.fields)
 }
 
@@ -164,11 +171,19 @@ struct Walk<'a> {
     version: i16,
     flexible: bool,
     entries: usize,
+    /// The total so far that [`MAX_REPEATED_BYTES`] limits.
+    repeated_bytes: usize,
     /// True if [`MAX_ENTRIES`] and [`MAX_STRING`] apply.
     is_request: bool,
 }
 
-impl Walk<'_> {
+impl<'a> Walk<'a> {
+    /// Starts at the beginning of a request's body.
+    fn new(shape: &Shape, version: i16, body: &'a [u8]) -> Self {
+        let flexible = version >= shape.flexible;
+        Self { rest: body, version, flexible, entries: 0, repeated_bytes: 0, is_request: true }
+    }
+
     fn skip(&mut self, n: usize) -> Result<(), Malformed> {
         self.rest = self.rest.get(n..).ok_or(Malformed::Truncated)?;
         Ok(())
@@ -255,9 +270,15 @@ impl Walk<'_> {
     fn group(&mut self, fields: &[Field]) -> Result<(), Malformed> {
         let version = self.version;
         let in_version = |field: &&Field| field.from <= version && version <= field.to;
+        let (entries_before, mut string_bytes) = (self.entries, 0);
         for field in fields.iter().filter(|f| f.tag.is_none()).filter(in_version) {
+            let unread = self.rest.len();
             self.one(&field.kind)?;
+            if matches!(field.kind, Kind::Text) {
+                string_bytes += unread - self.rest.len();
+            }
         }
+        self.repeated_bytes += string_bytes * (self.entries - entries_before);
         if !self.flexible {
             return Ok(());
         }
@@ -309,6 +330,19 @@ mod tests {
         // DescribeCluster v2: three one-byte fields, then one unknown tagged field of two bytes.
         assert_eq!(check(&request_shapes::DescribeCluster, 2, &[0, 1, 0, 1, 99, 2, 7, 7]), Ok(1));
         assert_eq!(check(&request_shapes::DescribeCluster, 2, &[0, 1, 0, 1, 99, 3, 7, 7]), Err(Malformed::Truncated));
+    }
+
+    #[test]
+    fn a_long_name_is_rejected_with_very_many_partitions() {
+        // ElectLeaders v0: one topic with its partitions, then a timeout.
+        let elect = |name: u16, partitions: u32| {
+            let (text, numbers) = (vec![b'x'; name.into()], vec![0; 4 * partitions as usize + 4]);
+            let body = [&[0, 0, 0, 1][..], &name.to_be_bytes(), &text, &partitions.to_be_bytes(), &numbers].concat();
+            check(&request_shapes::ElectLeaders, 0, &body)
+        };
+        assert_eq!(elect(249, 249_999), Ok(MAX_ENTRIES));
+        assert_eq!(elect(32_767, 2_000), Ok(2_001));
+        assert_eq!(elect(32_767, 3_000), Err(Malformed::Repeated));
     }
 
     #[test]

@@ -105,8 +105,10 @@ fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_
         let has_strings = strings == LongStrings::Ids || long.request(schema) != short.request(schema);
         let is_innermost = !paths.iter().any(|other| fill::is_inside(other, path));
         if has_strings && (is_innermost || !is_quick) {
-            let form = |distinct| Form { path: path.clone(), length: 0, distinct, sets: usual(key) };
-            forms.extend([form(false), form(true)]);
+            let form = |length, distinct| Form { path: path.clone(), length, distinct, sets: usual(key) };
+            // Ottla rejects the longest array (length 0) with a long string, but accepts 2,000 elements with one long
+            // string, and 1,000 with two.
+            forms.extend([form(0, true), form(2_000, true), form(1_000, false)]);
         }
     }
     forms

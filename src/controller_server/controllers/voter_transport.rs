@@ -16,8 +16,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Addresses;
 
-/// The maximum number of messages in flight on one connection.
-const MAX_IN_FLIGHT: usize = 64;
+/// The maximum number of messages that wait to be sent on one connection.
+const MAX_QUEUED: usize = 64;
 
 /// Connections to the other voters.
 pub struct VoterTransport {
@@ -89,7 +89,7 @@ impl VoterChannel {
         let connection = match current.take().filter(|connection| !connection.is_closed()) {
             Some(connection) => connection,
             None => {
-                let (connection, messages) = mpsc::channel(MAX_IN_FLIGHT);
+                let (connection, messages) = mpsc::channel(MAX_QUEUED);
                 host::task::spawn(run_connection(self.listener.clone(), messages));
                 connection
             }

@@ -7,7 +7,7 @@ use super::{Field, Kind, MAX_STRING, Malformed, Shape, Walk};
 
 /// Returns the request with all its strings made valid UTF-8; `None` if they already were, or if one becomes too long.
 pub fn replace_invalid_utf8(shape: &Shape, version: i16, body: &[u8]) -> Option<Vec<u8>> {
-    let walk = Walk { rest: body, version, flexible: version >= shape.flexible, entries: 0, is_request: true };
+    let walk = Walk::new(shape, version, body);
     let mut replacer = Replacer { walk, out: Vec::with_capacity(body.len() + 64), replacements: 0 };
     replacer.group(shape.fields).ok()?;
     replacer.out.extend_from_slice(replacer.walk.rest);

@@ -57,16 +57,16 @@ async fn a_password_is_typed_twice_and_not_shown() {
     let address = running.addresses()[0].to_string();
     let mut terminal = Terminal::open();
     let mut process = terminal.run(&["user", "set", "alice", "-b", &address]);
-    terminal.wait_for("New password of alice: ").await;
+    terminal.wait_for("New password for alice: ").await;
     terminal.screen.write_all(b"secret\n").unwrap();
-    terminal.wait_for("The same again: ").await;
+    terminal.wait_for("Retype the password: ").await;
     terminal.screen.write_all(b"secret\n").unwrap();
     assert!(process.wait().unwrap().success());
     assert!(!terminal.shown.contains("secret") && terminal.shows_input(), "{:?}", terminal.shown);
 
     // Echo is restored after Ctrl-C.
     let mut process = terminal.run(&["user", "set", "bob", "-b", &address]);
-    terminal.wait_for("New password of bob: ").await;
+    terminal.wait_for("New password for bob: ").await;
     assert!(!terminal.shows_input());
     kill_process(Pid::from_child(&process), Signal::INT).unwrap();
     assert_eq!(process.wait().unwrap().code(), Some(2));
