@@ -216,7 +216,10 @@ impl<S: Service> Reader<S> {
         let login_deadline = self.login_deadline();
         let registry = &self.shared.registry;
         let mut frame = LargeFrame::new(len, &registry.large, &registry.buffer_pool);
+        let mut time_slice = host::task::TimeSlice::default();
         while frame.missing() > 0 {
+            // Let other connections run: reading a huge frame from a fast client never blocks, but takes a long time.
+            time_slice.yield_if_over().await;
             if frame.room().is_none() {
                 let age = self.shared.activity.pause(registry.now());
                 unless_stopped(&self.shared, frame.grow(self.largest)).await?;
