@@ -61,7 +61,8 @@ impl Three {
         Ok(three)
     }
 
-    /// Starts all stopped nodes in parallel, because none responds until a majority of them is running.
+    /// Starts all stopped nodes in parallel: each start waits for a response, and no node responds until a majority of
+    /// the cluster is running.
     ///
     /// # Errors
     /// A node does not start.

@@ -19,7 +19,7 @@ pub fn entries() -> Vec<Entry> {
     vec![
         Entry::isolated("compaction of a workload leaves the same records", same_workload),
         Entry::isolated("compaction of transactions leaves the same records", same_transactions),
-        Entry::isolated("compaction beside readers", |harness, name| {
+        Entry::isolated("compaction with concurrent consumers", |harness, name| {
             readers::beside(harness.options.against, &harness.folder(name)?)
         }),
         Entry::isolated("compaction in bounded memory", |harness, name| {
@@ -42,7 +42,7 @@ fn same_workload(harness: &Harness, name: &str) -> Result<String> {
             difference(&expected.text, &actual.text)
         );
     }
-    Ok(format!("{} equal records after three passes, {files} files read", actual.records))
+    Ok(format!("{} records match Kafka's after three passes; {files} files checked", actual.records))
 }
 
 fn same_transactions(harness: &Harness, name: &str) -> Result<String> {

@@ -1,5 +1,5 @@
 //! Checks of the drop-in replacement image for `apache/kafka` and `confluentinc/cp-kafka`: Testcontainers and a compose
-//! file use it unmodified.
+//! file written for Kafka must work without changes.
 
 mod image;
 mod podman;

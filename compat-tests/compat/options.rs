@@ -14,7 +14,7 @@ pub struct Options {
     /// Runs the slow checks too.
     pub all: bool,
     pub list: bool,
-    /// Prints every output of the broker under test.
+    /// Prints each step's response or tool output, even if it matches Apache Kafka's.
     pub show: bool,
     /// Writes the tables of `docs/compatibility.md` from the results.
     pub page: bool,

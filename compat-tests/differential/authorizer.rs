@@ -101,7 +101,7 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
             ensure!(answer == expected, "Apache Kafka: {answer}\nOttla:        {expected}\nafter\n{script}");
         }
     }
-    Ok(format!("{} decisions compared, {allowed} requests for a named resource allowed", SETS * QUESTIONS))
+    Ok(format!("{} decisions compared, {allowed} of them allowed access to a specific resource", SETS * QUESTIONS))
 }
 
 fn one<'a>(rng: &mut Rng, values: &[&'a str]) -> &'a str {

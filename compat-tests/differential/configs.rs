@@ -43,7 +43,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     incremental(client)?;
     legacy(client)?;
     for resource in RESOURCES {
-        one(client, "after all", 4, *resource, None, true, false)?;
+        one(client, "after all changes", 4, *resource, None, true, false)?;
     }
     Ok(())
 }

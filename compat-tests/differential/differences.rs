@@ -83,7 +83,7 @@ pub const LISTED: &[Difference] = &[
         reason: "The documentation is worded differently.",
     },
     Difference {
-        step: r"Configs v[0-9]+ ( |changed |after all |validate only )?8 |AlterConfigs v. (validate only )?logger$",
+        step: r"Configs v[0-9]+ ( |changed |after all changes |validate only )?8 |AlterConfigs v. (validate only )?logger$",
         line: r"",
         reason: "Log levels cannot change at run time: RUST_LOG sets them at startup.",
     },

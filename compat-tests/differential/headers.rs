@@ -11,8 +11,8 @@ pub fn run(client: &mut Client) -> Result<()> {
     for (name, version) in
         [("judge", "1.0"), ("", ""), ("bad name!", "1.0"), ("judge", "-1"), ("-judge", "1"), ("a.b-c", "v1.0-x")]
     {
-        // Test which client software names and versions are rejected. Another check compares the list of APIs, so keep
-        // only ApiVersions in that list.
+        // Test which client software names and versions are rejected. Remove all entries except key 18 from `api_keys`:
+        // another check compares the full list.
         for v in 3..=4 {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(s(name))

@@ -122,8 +122,8 @@ impl Node {
             && self.published().image.feature("group.version") >= 1
     }
 
-    /// Sends a request to the coordinator of a group. Requests are processed in the order of the calls; their replies
-    /// may have to wait.
+    /// Sends a request to the coordinator of a group. Requests are processed in call order. A reply may be delayed, for
+    /// example until the request's records are committed.
     pub fn send_to_group(&self, group: &str, request: Request) -> PendingGroupReply {
         self.groups.shards.of(group)?.send(request)
     }

@@ -15,7 +15,7 @@ use requests::{SaslListener, principal_mapper};
 use tls::{ServerTls, SharedConfig};
 
 /// The error for a listener whose host name cannot be determined.
-pub const NO_NAME: &str = "a listener without a host cannot be advertised";
+pub const NO_NAME: &str = "an advertised listener has no host, and the lookup of this machine's name failed";
 
 /// Binds the broker's listeners. Clients can connect from now on; their requests are served once the node has started.
 pub async fn bind(config: &SharedConfig, limits: SharedLimits) -> anyhow::Result<BoundListeners> {
@@ -143,8 +143,8 @@ async fn ip_quotas(image: &Image) -> quotas::Limits {
     limits
 }
 
-/// Resolves this machine's canonical host name if a listener is advertised under that name. The resolver may be slow,
-/// so this runs before anything with a deadline.
+/// Resolves this machine's canonical host name if a listener is advertised under that name. The lookup may be slow and
+/// its result is cached, so call this before any step of the startup that has a timeout.
 pub async fn resolve_host_name(config: &NodeConfig) -> anyhow::Result<()> {
     let listeners = &config.listeners;
     let mut advertised = listeners.advertised.iter().chain(&listeners.advertised_controller);

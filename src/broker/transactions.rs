@@ -19,7 +19,8 @@ use self::shard::Services;
 use crate::coordinators::{Coordinators, PendingReply, Runtime, RuntimeConfig};
 use crate::node::Node;
 
-/// Maximum time in milliseconds that a reply waits for its records to be committed: half the clients' default request
+/// Maximum time in milliseconds that a reply waits for the coordinator's write to `__transaction_state` to be
+/// replicated: half the clients' default request
 /// timeout. Kafka waits for the transaction timeout, by which time the client has given up.
 const COMMIT_TIMEOUT_MS: i64 = 15_000;
 

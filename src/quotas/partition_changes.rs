@@ -28,7 +28,8 @@ impl PartitionChangeQuotas {
     }
 
     /// Takes a token for each partition. `quota_of` returns the quota of an entity, as for [`find_quota`]. Returns the
-    /// throttle time in milliseconds: the time until the bucket is no longer overdrawn, or 0 for a strict quota.
+    /// throttle time in milliseconds: the time until the bucket is no longer overdrawn. A strict quota returns `Ok(0)`
+    /// if it accepts the change.
     ///
     /// Even under a strict quota a request may overdraw the bucket. Otherwise a topic with more partitions than the
     /// bucket holds could never be created.

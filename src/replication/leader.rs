@@ -170,8 +170,8 @@ impl Leader {
         self.advance_high_watermark(now, brokers)
     }
 
-    /// Applies changed broker registrations. A follower that was fenced can no longer join the ISR, and so no longer
-    /// holds back the high watermark.
+    /// Applies changed broker registrations. A caught-up follower outside the ISR holds back the high watermark while
+    /// it is eligible to join, so fencing it may let the high watermark advance.
     pub fn on_brokers_changed(&mut self, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
         self.advance_high_watermark(now, brokers)
     }

@@ -64,7 +64,7 @@ impl Settings<'_> {
 }
 
 /// Returns the crypto provider with all cipher suites.
-#[allow(deprecated, reason = "`ring` has no post-quantum algorithms, but neither does Java")]
+#[allow(deprecated, reason = "`ring` is deprecated for lacking post-quantum algorithms, as Java's TLS does")]
 pub(crate) fn cryptography() -> CryptoProvider {
     ring::default_provider()
 }

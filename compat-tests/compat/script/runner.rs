@@ -34,7 +34,8 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("elect", "org.apache.kafka.tools.LeaderElectionCommand", "--bootstrap-server"),
     ("quorum", "org.apache.kafka.tools.MetadataQuorumCommand", "--bootstrap-server"),
     ("features", "org.apache.kafka.tools.FeatureCommand", "--bootstrap-server"),
-    // Tools without an address option get the addresses from the script, as `{brokers}` or `{controllers}`.
+    // If the third field is empty, the script passes the address option itself, with `{brokers}` or `{controllers}` as
+    // its value.
     ("cluster", "org.apache.kafka.tools.ClusterTool", ""),
     ("reassign-by", "org.apache.kafka.tools.reassign.ReassignPartitionsCommand", ""),
     ("elect-by", "org.apache.kafka.tools.LeaderElectionCommand", ""),

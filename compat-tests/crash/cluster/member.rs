@@ -130,7 +130,7 @@ impl Member {
         let fits = part.error_code == 0 && (self.acknowledged..=self.sent).contains(&committed);
         Ok((!fits).then(|| {
             let (acknowledged, sent, code) = (self.acknowledged, self.sent, part.error_code);
-            format!("{committed} is committed (error {code}), but {acknowledged} was acknowledged and {sent} sent")
+            format!("OffsetFetch returned {committed} (error {code}); expected an offset from {acknowledged} to {sent}")
         }))
     }
 

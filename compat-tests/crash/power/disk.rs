@@ -22,8 +22,8 @@ const SHUTDOWN: &str = "use Fcntl; sysopen(my $dir, $ARGV[0], O_RDONLY) or die \
 /// Mount options for ext4. The journal is committed only every ten minutes, so that few writes reach the disk by
 /// chance. With `auto_da_alloc` (the default), ext4 writes a file's data before a rename that replaces another file,
 /// which hides a missing sync. `nodelalloc` writes the data of all files with each journal commit. `data=writeback`
-/// together with `nodelalloc` is left out: files would show blocks of deleted files, which no log can distinguish from
-/// its own data.
+/// together with `nodelalloc` is left out: after a power cut, a segment could contain blocks of deleted files, which
+/// the broker cannot tell from the segment's own data.
 const EXT4: [&str; 4] = [
     "commit=600,data=ordered,noauto_da_alloc",
     "commit=600,data=writeback,noauto_da_alloc",

@@ -22,7 +22,7 @@ struct Measured {
 /// The rates of a node.
 #[derive(Default)]
 pub struct Rates {
-    /// The seconds for which threads were busy.
+    /// Busy seconds per second, summed over the runtime's worker threads.
     pub busy: Rate,
     /// Records of the metadata log.
     pub metadata_records: Rate,

@@ -147,8 +147,8 @@ impl Client {
         state.transaction_state.to_string()
     }
 
-    /// Returns the values of a partition that a consumer with this isolation level may read, and the number of aborted
-    /// transactions among them.
+    /// Fetches a partition at this isolation level. Returns the record values, including aborted ones, and the number
+    /// of aborted transactions that the response lists.
     fn read(&mut self, partition: i32, isolation_level: i8) -> (Vec<String>, usize) {
         let partition = FetchPartition::default().with_partition(partition).with_partition_max_bytes(1 << 20);
         let topic = FetchTopic::default().with_topic(text(TOPIC).into()).with_partitions(vec![partition]);

@@ -37,7 +37,7 @@ pub(super) struct BatchRetention {
     pub(super) keep_empty: bool,
     /// The batch is a marker whose transaction has no records left. It is removed at its delete horizon.
     pub(super) is_obsolete_marker: bool,
-    /// The entry of the `.txnindex` that is needed as long as this marker exists.
+    /// If the batch is an abort marker that is still needed, its `.txnindex` entry, which must be kept too.
     pub(super) aborted: Option<AbortedTxn>,
 }
 

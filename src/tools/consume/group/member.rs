@@ -32,7 +32,8 @@ pub struct Member {
 struct Request(Action, oneshot::Sender<Result<(), ToolError>>);
 
 enum Action {
-    /// Commits offsets consumed under the given `Assignment::term`.
+    /// Commits offsets, unless the member was removed from the group after it consumed the records. The number is its
+    /// removal count at that time ([`Assignment::term`]).
     Commit(u32, BTreeMap<TopicPartition, i64>),
     Own(Assignment),
     Leave,
