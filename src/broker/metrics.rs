@@ -68,10 +68,8 @@ impl BrokerMetrics {
 
     /// Returns the histograms that record the latencies of this request; `None` if metrics are not served.
     pub fn times_of(&self, context: &Context) -> Option<Arc<RequestTimes>> {
-        // Recognize followers by their client id, which is `broker-<id>-fetcher-<n>`, as in Apache Kafka.
-        let is_follower = || context.client_id().starts_with("broker-") && context.client_id().contains("-fetcher-");
         let slot = match context.key() {
-            ApiKey::Fetch if is_follower() => requests::FETCH_FOLLOWER,
+            ApiKey::Fetch if context.claims_follower_fetch() => requests::FETCH_FOLLOWER,
             key => usize::try_from(key as i16).ok()?,
         };
         self.requests.of(slot).filter(|_| self.are_served())

@@ -130,6 +130,15 @@ impl ApiRequestHandler for Node {
         self.admission.run(api, entries, work).await
     }
 
+    /// Follower fetches are urgent, because every acks=all write waits for them.
+    fn is_urgent(&self, context: &Context, entries: usize) -> bool {
+        // Larger requests would occupy a network thread for too long.
+        const MAX_ENTRIES: usize = 10_000;
+        entries <= MAX_ENTRIES
+            && context.claims_follower_fetch()
+            && *context.session().listener == *self.config().listeners.inter_broker
+    }
+
     fn throttle_time(&self, context: &Context, size: usize) -> Option<ThrottleTime> {
         self.quotas.throttle_time(context, size)
     }

@@ -1,6 +1,7 @@
 //! Replication between two brokers over sockets. One is the leader and the controller; the test publishes metadata to
 //! the other.
 
+mod admission;
 mod alter_log_dirs;
 mod damage;
 mod delete_records;

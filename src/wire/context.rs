@@ -115,6 +115,12 @@ impl Context {
         self.key() == ApiKey::DescribeQuorum && self.version() >= 2
     }
 
+    /// Returns true for a Fetch with the client id of a follower: `broker-<id>-fetcher-<n>`, as in Apache Kafka. Any
+    /// client may use such an id.
+    pub fn claims_follower_fetch(&self) -> bool {
+        self.key() == ApiKey::Fetch && self.client_id().starts_with("broker-") && self.client_id().contains("-fetcher-")
+    }
+
     /// ElectLeaders: returns whether the response has a top-level error (v1, KIP-460).
     pub fn has_election_error(&self) -> bool {
         self.version() >= 1

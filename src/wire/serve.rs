@@ -49,6 +49,11 @@ pub trait ApiRequestHandler: Send + Sync {
         work: impl Future<Output = ServeResult<Self::Slice>> + Send,
     ) -> impl Future<Output = ServeResult<Self::Slice>> + Send;
 
+    /// Returns true if a request must not wait behind large ones. [`Self::run`] then treats it as having no entries.
+    fn is_urgent(&self, _context: &Context, _entries: usize) -> bool {
+        false
+    }
+
     /// Returns the function that decides how long this request throttles its client (KIP-219). Called before the
     /// request is handled; `size` is the request size in bytes. Returns `None` if no quota applies.
     fn throttle_time(&self, _context: &Context, _size: usize) -> Option<ThrottleTime> {
@@ -159,6 +164,7 @@ where
     let size = context.header_size() + body.len();
     // Validate the length fields, except in an unsupported version of ApiVersions, whose layout is unknown.
     let entries = if is_unknown { 0 } else { guard::check(context.shape(), context.version(), &body)? };
+    let is_urgent = broker.is_urgent(&context, entries);
     let work = async move {
         let request = if is_unknown {
             // Ignore the body and decode an empty ApiVersions v0 request.
@@ -175,7 +181,7 @@ where
         let response = broker.handle(&context, request).await;
         Ok(encode_throttled(response, context.correlation_id(), layout, throttle_time, set_throttle_time))
     };
-    broker.run(api, entries, work).await
+    broker.run(api, if is_urgent { 0 } else { entries }, work).await
 }
 
 pub(crate) fn encode_response<T, S>(
