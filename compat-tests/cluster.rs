@@ -1,4 +1,4 @@
-//! `cargo x cluster`: three nodes under load. One is killed and restarted, and a dozen lines report what happens.
+//! `cargo x cluster`: three nodes under load. One is killed and restarted, and a short report shows what happens.
 
 mod load;
 mod nodes;

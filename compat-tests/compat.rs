@@ -46,7 +46,7 @@ struct Entry {
 }
 
 impl Entry {
-    /// A check that sends requests to the shared broker.
+    /// A check that needs no broker of its own, and may share one with other checks.
     fn shared(name: impl Into<String>, run: fn(&Harness, &str) -> Result<String>) -> Self {
         Self { name: name.into(), own_directory: false, run }
     }

@@ -137,7 +137,7 @@ fn plan(options: &Options, contender: Contender, rounds: u64) -> Result<cluster:
     Ok(cluster::Plan { kind, rounds, act, transactions, keys })
 }
 
-/// Activity besides the load.
+/// What runs alongside the producers: Kafka's VerifiableProducer, and replica moves between log directories.
 #[derive(Clone, Copy, Debug)]
 struct RoundOptions {
     with_java: bool,
@@ -189,7 +189,7 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
         ));
         restarts.push(served);
     }
-    // A last round without a kill: batches in flight are sent again, and every record must be there.
+    // Run a last round without a kill, so that unacknowledged batches are resent. Every record must then be in the log.
     let stop = AtomicBool::new(false);
     run_loads(&mut loads, &site.address(), &[1; PRODUCERS], &stop, |stop| {
         pause::until(Stopwatch::start(), Duration::from_millis(500));
@@ -219,7 +219,7 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
     }
     restarts.sort();
     let median = restarts.get(restarts.len() / 2).copied().unwrap_or_default();
-    say(&format!("{rounds} rounds; the median restart took {} ms", median.as_millis()));
+    say(&format!("ran {rounds} rounds; the median restart took {} ms", median.as_millis()));
     Ok(())
 }
 

@@ -45,7 +45,8 @@ use crate::kit::{Broker, Cluster, Kind, Layout, Tools};
 use client::Client;
 pub use generated::{Names, one_of_each_named};
 
-/// A part of the script. It runs separately against each of the two brokers.
+/// A part of the script, the fixed sequence of requests that [`script`] sends. Each part runs separately against each
+/// of the two brokers.
 type Part = fn(&mut Client) -> Result<()>;
 
 /// Parts in order: a part may use topics of the parts before it.
@@ -183,7 +184,7 @@ pub fn cluster(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares groups on clusters of three nodes, of which one is paused and killed.
+/// Compares groups on clusters of three nodes, while one node is paused and killed.
 ///
 /// # Errors
 /// The same as for [`script`].

@@ -105,9 +105,9 @@ pub fn hostile(args: &[String]) -> Result<bool> {
         Check::new("kcat logs in over TLS beside them", || secure_kcat.verify()),
         Check::new("resident memory stays bounded", || {
             let mib = peak >> 10;
-            // Apache Kafka's memory is reported, but not checked.
-            ensure!(mib > 0 && (mib <= most_mib || contender != Contender::Ottla), "{mib} MiB, more than {most_mib}");
-            Ok(format!("{mib} MiB at most"))
+            // Enforce the limit for Ottla only; Apache Kafka's memory is just reported.
+            ensure!(mib > 0 && (mib <= most_mib || contender != Contender::Ottla), "used {mib} MiB, limit {most_mib}");
+            Ok(format!("resident memory peaked at {mib} MiB"))
         }),
         Check::new("afterwards everything is there and works", || client.afterwards(&site.address())),
         Check::new("connections that ended are forgotten", || verify_sockets_closed(&running)),
@@ -127,7 +127,7 @@ fn verify_alive(running: &Running) -> Result<String> {
     let log = running.site.log();
     let panic = log.lines().find(|line| line.contains("panicked at") || line.contains("OutOfMemoryError"));
     ensure!(panic.is_none(), "{}", panic.unwrap_or_default());
-    Ok(format!("{} KiB of log", log.len() >> 10))
+    Ok(format!("the broker logged {} KiB", log.len() >> 10))
 }
 
 /// Verifies that the broker has closed most sockets some seconds after all clients have left.
@@ -138,7 +138,7 @@ fn verify_sockets_closed(running: &Running) -> Result<String> {
         let open = std::fs::read_dir(format!("/proc/{}/fd", running.process.pid()))?.filter_map(of);
         let sockets = open.filter(|path| path.to_string_lossy().starts_with("socket:")).count();
         if sockets <= SOCKETS_LEFT {
-            return Ok(format!("{sockets} sockets left after {} ms", since.elapsed().as_millis()));
+            return Ok(format!("{sockets} sockets remained open after {} ms", since.elapsed().as_millis()));
         }
         ensure!(since.left_of(Duration::from_secs(10)).is_some(), "{sockets} sockets are still open");
         pause::short();

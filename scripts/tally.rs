@@ -64,7 +64,7 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// The number of lines that are kept.
+    /// The maximum number of lines that are kept.
     const MAX_LINES: usize = 200;
 
     /// Reads the next line of a program's output. Failure details start at a `failures:` line (cargo) or a line with

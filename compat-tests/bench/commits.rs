@@ -100,7 +100,8 @@ pub fn check_committed(mut response: Bytes) -> Result<()> {
     Ok(())
 }
 
-/// Runs `connections` clients with `in_flight` requests each. The topic has one partition for each client.
+/// Runs `connections` clients that each keep `in_flight` requests outstanding. The topic must have one partition for
+/// each client.
 ///
 /// # Errors
 /// A response has an error code, or does not come.

@@ -42,7 +42,8 @@ pub fn passes(dir: &Path, keys: u64, rounds: u64, contender: Contender, sheet: &
             let (resident, _) = running.process.resident_kib()?;
             let (cpu, watch, mut most) = (running.process.cpu()?, Stopwatch::start(), resident);
             admin::alter(&mut connection, &topic, &[("min.cleanable.dirty.ratio", "0")])?;
-            // The cleaner's checkpoint may be replaced while it is read, so a failed read is retried.
+            // Wait until the cleaner's checkpoint reaches the active segment. Retry a failed read: the broker may be
+            // replacing the checkpoint file.
             while cleaner_offsets(&log_dir).unwrap_or_default().get(&format!("{topic}-0")) != Some(&end) {
                 most = most.max(running.process.resident_kib()?.0);
                 ensure!(watch.left_of(TIMEOUT).is_some(), "{topic} is not compacted after {TIMEOUT:?}");

@@ -78,7 +78,7 @@ impl Site {
         Self::on(name, Node::new(&dir.join(name.text()), layout)?)
     }
 
-    /// Installs the contender on this node, and formats the node's storage. The floor needs no formatting.
+    /// Installs the contender on this node, and formats the node's storage. [`Contender::Floor`] needs no formatting.
     ///
     /// # Errors
     /// The directory cannot be formatted.

@@ -144,7 +144,7 @@ fn produce(frame: &mut [u8], logs: &Logs, dir: &Path) -> Result<Vec<u8>> {
             response.extend(base.to_be_bytes());
             response.extend((-1i64).to_be_bytes());
             response.extend([0; 8]);
-            // No record errors, no error message, no tags.
+            // Write an empty list of record errors, a null error message and no tagged fields.
             response.extend([1, 0, 0]);
         }
         at.take(frame, 1)?;
@@ -197,7 +197,7 @@ fn fetch(stream: &mut TcpStream, mut frame: Bytes, logs: &Logs) -> Result<()> {
             head.extend(end.to_be_bytes());
             head.extend(end.to_be_bytes());
             head.extend([0; 8]);
-            // Null aborted transactions, no preferred read replica.
+            // Write null for the aborted transactions, and -1 for the preferred read replica.
             head.push(0);
             head.extend((-1i32).to_be_bytes());
             put_unsigned(&mut head, length + 1);
@@ -216,7 +216,7 @@ fn fetch(stream: &mut TcpStream, mut frame: Bytes, logs: &Logs) -> Result<()> {
             let file = lock(&log).file.try_clone()?;
             while left > 0 {
                 let sent = rustix::fs::sendfile(&*stream, &file, Some(&mut position), left)?;
-                ensure!(sent > 0, "the file ends early");
+                ensure!(sent > 0, "the log file is shorter than expected");
                 left -= sent;
             }
         }

@@ -47,7 +47,7 @@ pub fn measure(address: &str, pace: Pace<'_>, seconds: u64) -> Result<Histogram<
                 receiver.receive_into(&mut buffer).with_context(|| format!("reading response {tick} of {ticks}"))?;
                 let late = watch.elapsed().saturating_sub(due(tick));
                 let (id, parts) = frames::decode_produce(bytes::Bytes::copy_from_slice(&buffer))?;
-                ensure!(u64::try_from(id)? == tick, "responses out of order");
+                ensure!(u64::try_from(id)? == tick, "the Produce responses arrived out of order");
                 ensure!(parts.iter().all(|(_, code, _)| *code == 0), "Produce returned an error: {parts:?}");
                 if tick >= warm_up {
                     histogram.record_n(u64::try_from(late.as_micros())?, records)?;

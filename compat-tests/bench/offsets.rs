@@ -21,8 +21,8 @@ const PARTITIONS: i32 = 100;
 const IN_FLIGHT: usize = 5;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Commits `count` offsets into one partition of `__consumer_offsets`, which prevents parallel loading, and restarts
-/// the broker `rounds` times.
+/// Commits `count` offsets, then restarts the broker `rounds` times. `__consumer_offsets` has only one partition, so
+/// that the offsets cannot be loaded in parallel.
 ///
 /// # Errors
 /// The broker being measured fails, or loses an offset.

@@ -358,7 +358,7 @@ fn transactional(it: &Running, topic: &str, seconds: u64, sheet: &mut Sheet) -> 
     Ok(())
 }
 
-/// Measures many small groups in one broker.
+/// Measures the memory use and heartbeat throughput of one broker with many small groups.
 fn small_groups(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> Result<()> {
     let running = Site::new(contender, dir, &[])?.start()?;
     pause::until(running.process.started(), running.ready + Duration::from_secs(2));

@@ -70,7 +70,7 @@ impl Sheet {
         }
     }
 
-    /// Returns a table with medians, and Ottla's ratio to the others.
+    /// Returns a table with medians, and the ratio of Ottla's median to that of each other contender.
     pub fn markdown(&self) -> String {
         let mut others = vec![Contender::Kafka, Contender::Floor];
         if self.0.iter().any(|line| line.samples.contains_key(&Contender::Metrics)) {

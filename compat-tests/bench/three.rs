@@ -42,8 +42,8 @@ pub fn rounds(
             let dir = dir.join(format!("{round}-{}", contender.text()));
             let mut cluster = Three::start(*contender, &dir).with_context(|| contender.text())?;
             measure(&mut cluster).with_context(|| contender.text())?;
-            // The nodes are killed, because a controlled shutdown needs a majority of the controllers. The last nodes
-            // to stop would not have that majority.
+            // Kill the nodes by dropping the cluster. A controlled shutdown needs a majority of the controllers, which
+            // the last nodes to stop would not have.
             drop(cluster);
             std::fs::remove_dir_all(&dir)?;
         }
@@ -61,8 +61,8 @@ impl Three {
         Ok(three)
     }
 
-    /// Starts all stopped nodes in parallel: each start waits for a response, and no node responds until a majority of
-    /// the cluster is running.
+    /// Starts all stopped nodes in parallel: starting a node blocks until it responds, and no node responds until a
+    /// majority of the cluster is running.
     ///
     /// # Errors
     /// A node does not start.
@@ -103,7 +103,7 @@ impl Three {
     /// Connects to a running node.
     ///
     /// # Errors
-    /// No node runs, or it does not respond.
+    /// No node is running, or the chosen node does not respond.
     pub fn any(&self) -> Result<Connection> {
         Connection::open(&self.nodes.values().next().context("no node is running")?.address())
     }

@@ -17,7 +17,7 @@ const IN_FLIGHT: usize = 5;
 /// Same as the Java consumer's `max.partition.fetch.bytes`.
 const PARTITION_MAX: i32 = 1 << 20;
 
-/// Returns a batch of this many records with random values, which do not compress.
+/// Returns a batch of `records` records with random, incompressible values.
 ///
 /// # Errors
 /// The batch is too long.
@@ -44,7 +44,7 @@ pub fn produce(address: &str, topic: &str, partitions: i32, bytes: u64) -> Resul
     produce_into(address, topic, &(0..partitions).collect::<Vec<_>>(), bytes)
 }
 
-/// Does the same as [`produce`] with these partitions, which the node at this address leads.
+/// Like [`produce`], but only for `partitions`. The node at `address` must lead all of them.
 ///
 /// # Errors
 /// The same as for [`produce`].
@@ -64,7 +64,7 @@ pub fn produce_into(address: &str, topic: &str, partitions: &[i32], bytes: u64) 
             let result = (|| {
                 for expected in 0..requests {
                     let (id, parts) = frames::decode_produce(receiver.receive()?)?;
-                    ensure!(i64::from(id) == i64::try_from(expected)?, "responses out of order");
+                    ensure!(i64::from(id) == i64::try_from(expected)?, "responses arrived out of order");
                     for (partition, code, _) in parts {
                         ensure!(code == 0, "Produce returned error {code} for partition {partition}");
                     }
@@ -96,7 +96,7 @@ pub fn consume(address: &str, topic: &str, partitions: i32, bytes: u64) -> Resul
     consume_from(address, topic, &(0..partitions).collect::<Vec<_>>(), bytes)
 }
 
-/// Does the same as [`consume`] with these partitions, which the node at this address leads.
+/// Like [`consume`], but only for `partitions`. The node at `address` must lead all of them.
 ///
 /// # Errors
 /// The same as for [`consume`].

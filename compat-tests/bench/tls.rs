@@ -12,7 +12,7 @@ use crate::kit::Layout;
 use crate::kit::secure::{Login, SecureNode};
 use crate::raw::{Connection, admin};
 
-/// Runs all rounds for all contenders.
+/// Runs all rounds for each contender (a broker being measured).
 ///
 /// # Errors
 /// A contender or a tool fails.
@@ -36,7 +36,7 @@ fn one(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> Resu
     std::fs::write(&file, properties.join("\n"))?;
     let records = plan.mib << 10;
     let gib = (records << 10) as f64 / GIB;
-    // The first run warms up Apache Kafka's JVM.
+    // Produce once without measuring, to warm up Apache Kafka's JVM.
     java_tools::produce(&secure.address, "tls", records / 4, &properties)?;
     let before = it.process.cpu()?;
     let produced = java_tools::produce(&secure.address, "tls", records, &properties)?;

@@ -29,10 +29,10 @@ pub struct Measurement {
     pub cpu_us: f64,
 }
 
-/// Runs producers that write and commit one transaction after the other. Each has its own partition.
+/// Runs producers that write and commit one transaction after the other. Each producer has its own partition.
 ///
 /// # Errors
-/// A response has an error code, or does not come.
+/// A response has an error code, or does not arrive in time.
 pub fn measure(it: &Running, topic: &str, producers: i32, records: usize, time: Duration) -> Result<Measurement> {
     let (address, before, watch) = (it.address(), it.process.cpu()?, Stopwatch::start());
     let histograms = std::thread::scope(|scope| {

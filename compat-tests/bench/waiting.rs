@@ -1,5 +1,5 @@
-//! Producers running while fetches are parked on many partitions: the cost of appends that complete none of the
-//! fetches.
+//! Measures the cost of appends while fetches wait on many partitions. The fetches ask for so many bytes (`min_bytes`)
+//! that the appends do not complete them.
 
 use std::time::Duration;
 

@@ -19,7 +19,7 @@ use crate::raw::{Connection, admin};
 
 /// Number of partitions of each `wide-N` topic.
 const EACH: i32 = 100;
-/// The topic `large` has this many times as many partitions as all `wide-N` topics together.
+/// The topic `large` has the total partition count of the `wide-N` topics, multiplied by this factor.
 const LARGE: i32 = 4;
 const LED_AGAIN: Aim = Aim::NoMoreAndUnder(5000.0);
 const DECIDES_AGAIN: Aim = Aim::NoMoreAndUnder(2000.0);

@@ -28,7 +28,7 @@ struct Shared {
     acknowledged: Mutex<Vec<Acknowledged>>,
     /// Set to stop the producer.
     stop: AtomicBool,
-    /// Number of records that the consumer has to read before it ends; `u64::MAX` while the producer runs.
+    /// Number of records after which the consumer stops; `u64::MAX` while the producer runs.
     total: AtomicU64,
     /// Log end offset of the partition before the load.
     start: i64,
@@ -200,7 +200,7 @@ impl Shared {
         let (_, parts) = frames::decode_produce(connection.exchange(frame.to_vec())?)?;
         match parts.first() {
             Some((_, 0, _)) => Ok(()),
-            other => bail!("Produce returned {other:?}"),
+            other => bail!("Produce failed with the partition result {other:?}"),
         }
     }
 
@@ -211,7 +211,7 @@ impl Shared {
         loop {
             let total = self.total.load(Ordering::Relaxed);
             if consumed >= total {
-                ensure!(consumed == total, "{consumed} records were consumed, {total} acknowledged");
+                ensure!(consumed == total, "{consumed} records were consumed, but only {total} were acknowledged");
                 return Ok(consumed);
             }
             match self.try_consume(&mut connection, self.start + i64::try_from(consumed)?) {

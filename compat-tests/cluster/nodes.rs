@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use crate::kit::paths;
 use crate::kit::process::Process;
 
-/// A fixed cluster id, so that a directory can be used again.
+/// A fixed cluster id, so that the data directories of an earlier run can be reused.
 const CLUSTER_ID: &str = "b3R0bGEuZGVtby5jbHVzdA";
 const STOPPED: Duration = Duration::from_secs(20);
 
@@ -111,7 +111,7 @@ impl Node {
         let mut format = Command::new(paths::ottla()?);
         format.args(["format", "--ignore-formatted", "-t", CLUSTER_ID, "-c"]).arg(self.properties());
         let output = format.output().context("ottla cannot be run")?;
-        ensure!(output.status.success(), "node {id}: {}", String::from_utf8_lossy(&output.stderr).trim());
+        ensure!(output.status.success(), "cannot format node {id}: {}", String::from_utf8_lossy(&output.stderr).trim());
         Ok(())
     }
 

@@ -81,8 +81,8 @@ fn run_scenario(harness: &Harness, client: &Client, scenario: &'static str) -> R
     match scenario {
         "reconnect" => reconnect(harness, client, &topic, &folder).map(|()| String::new()),
         "sasl-ssl" | "mtls" => authenticate(harness, client, scenario, &topic, &folder).map(|()| String::new()),
-        // Shorten the heartbeat interval, which the broker sets with KIP-848: by default a member takes up to 5 s to
-        // learn of a rebalance.
+        // With KIP-848, the broker sets the heartbeat interval. Shorten it, because by default a member takes up to 5 s
+        // to learn of a rebalance.
         "group-848" => {
             let intervals = ["group.consumer.heartbeat.interval.ms", "group.consumer.min.heartbeat.interval.ms"];
             let layout = intervals.iter().fold(Layout::default(), |layout, key| layout.with(key, "300"));
@@ -92,7 +92,7 @@ fn run_scenario(harness: &Harness, client: &Client, scenario: &'static str) -> R
     }
 }
 
-/// Runs a scenario on a shared broker.
+/// Runs a scenario on a broker that is already running.
 fn run_shared(target: &Target, client: &Client, scenario: &'static str, topic: &str, folder: &Path) -> Result<String> {
     let address = target.address.as_str();
     let mut connection = Connection::open(address)?;

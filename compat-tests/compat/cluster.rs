@@ -36,7 +36,7 @@ const OFFSETS: (&str, i32) = ("__consumer_offsets", 50);
 const GROUPS: usize = 6;
 /// Time limit that covers a broker session timeout and an election.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Time for which a group without a coordinator must make no progress.
+/// How long a group without a coordinator is watched, to check that it makes no progress.
 const IDLE_TIME: Duration = Duration::from_secs(3);
 const COORDINATOR_NOT_AVAILABLE: i16 = 15;
 
@@ -110,8 +110,8 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
     }
     nodes.check_health()?;
     for (at, id) in ids.into_iter().enumerate() {
-        // With Apache Kafka, shut down only the first node gracefully, and kill the others. They would lose the
-        // controller majority that a controlled shutdown needs, and wait five minutes for it.
+        // With Apache Kafka, shut down only the first node gracefully, and kill the others. A controlled shutdown needs
+        // a majority of the controllers, and waits five minutes if there is none.
         if kind == Kind::Ottla || at == 0 {
             nodes.terminate(id)?;
         } else {
@@ -119,7 +119,7 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
         }
     }
     replicas::compare(&nodes, &[OFFSETS])?;
-    Ok(format!("{summary}; {commits} commits, none lost"))
+    Ok(format!("{summary}; {commits} commits were acknowledged and none was lost"))
 }
 
 /// Checks that OffsetFetch returns the last acknowledged commit. If stale reads are possible, retries until the time
@@ -134,7 +134,7 @@ fn none_lost(run: &TestRun, member: &Member) -> Result<()> {
         }
         let may_be_stale = member.allows_stale_reads || committed.is_empty();
         let may_retry = may_be_stale && since.left_of(TIMEOUT).is_some();
-        ensure!(may_retry, "group {}: its coordinators return {committed:?}", member.group);
+        ensure!(may_retry, "no node returned the last commit of group {}: {committed:?}", member.group);
         pause::short();
     }
 }
@@ -152,7 +152,7 @@ impl ClusterTest<'_> {
         let first = self.leader(&before, 0)?;
         let (stopped, continued) = self.kill_only_replica(first, &before)?;
 
-        // `__consumer_offsets` is reassigned while the groups keep committing.
+        // Raise the replication factor while the groups keep committing, and measure their longest wait for a response.
         let at = self.run.now();
         self.raise_replication_factor(&before)?;
         let after =
@@ -169,8 +169,9 @@ impl ClusterTest<'_> {
         self.nodes.start(&[second])?;
         self.until("all replicas are in sync", second, |it| it.in_sync.len() == 3)?;
         Ok(format!(
-            "one replica: {stopped} groups stopped, {continued} continued; raised to three in {} ms, no group without response for \
-             longer than {} ms; after a kill all continue within {} ms",
+            "with one replica, a kill stopped {stopped} groups and {continued} continued; raising the replication \
+             factor to three took {} ms, and no group waited for a response longer than {} ms; \
+             after another kill, all groups resumed within {} ms",
             raised.as_millis(),
             longest.as_millis(),
             recovered.as_millis()
@@ -196,7 +197,7 @@ impl ClusterTest<'_> {
         pause::until(Stopwatch::start(), IDLE_TIME);
         self.wait_for_missing_coordinator(&stopped, id)?;
         let response = stopped.iter().find(|timeline| timeline.first_response(at).is_some());
-        ensure!(response.is_none(), "a commit succeeded without a replica: {response:?}");
+        ensure!(response.is_none(), "a commit succeeded while the only replica was down: {response:?}");
         self.nodes.start(&[id])?;
         self.wait_for_responses(&stopped, self.run.now(), "its coordinator was restarted")?;
         Ok((stopped.len(), others.len()))
@@ -262,7 +263,7 @@ impl ClusterTest<'_> {
                     .iter()
                     .find(|timeline| timeline.first_response(at).is_none())
                     .map(|timeline| timeline.partition);
-                anyhow::bail!("a group of {}-{stuck:?} makes no progress after {when}", OFFSETS.0);
+                anyhow::bail!("a group stored in {}-{stuck:?} made no progress after {when}", OFFSETS.0);
             }
             pause::short();
         }

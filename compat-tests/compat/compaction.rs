@@ -51,7 +51,7 @@ fn same_transactions(harness: &Harness, name: &str) -> Result<String> {
         bail!("the records differ (-: Apache Kafka, +: broker under test)\n{}", difference(&expected, &actual));
     }
     let markers = actual.lines().filter(|line| line.contains("attributes 0x30") || line.contains("attributes 0x70"));
-    Ok(format!("{} equal lines after three passes, {} of them markers", actual.lines().count(), markers.count()))
+    Ok(format!("{} lines match Kafka's after three passes; {} are markers", actual.lines().count(), markers.count()))
 }
 
 /// Runs Apache Kafka's `LogCompactionTester`: it updates and deletes many keys and verifies the last value of each.

@@ -47,7 +47,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     prepare(&brokers, &folder)?;
     let console = metrics::addresses(&cluster)?.into_iter().next().context("no node has a console")?;
     let worked = browse(&console, "work")?;
-    // Create the partitions in two requests, to stay below the controller's limit of 10,000 per request.
+    // Create the 10,000 partitions in two requests, because the controller writes at most 10,000 records per request.
     for topic in ["wide-0", "wide-1"] {
         let create = ["topic", "create", topic, "--partitions", "5000", "--replication-factor", "1"];
         programs::ottla(&[&create[..], &["--bootstrap-server", &brokers]].concat(), b"")?.ok()?;
@@ -56,7 +56,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     Ok(format!("{worked}; {}", browse(&console, "wide")?))
 }
 
-/// Creates groups with committed offsets of five partitions each.
+/// Creates groups that each have committed offsets for five partitions.
 fn create_groups(brokers: &str, topic: &str) -> Result<()> {
     let mut connections = brokers.split(',').map(Connection::open).collect::<Result<Vec<_>>>()?;
     for number in 0..GROUPS {
@@ -76,7 +76,7 @@ fn browse(console: &str, part: &str) -> Result<String> {
     browser.arg(format!("http://{console}")).arg(part).args(std::env::var_os("OTTLA_SCREENSHOTS"));
     let output = browser.output()?;
     let (done, failure) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "{failure}\nbefore that: {done}");
+    ensure!(output.status.success(), "the browser script failed: {failure}\nits output until then: {done}");
     Ok(done.lines().filter(|line| line.contains(" ms")).collect::<Vec<_>>().join("; "))
 }
 
@@ -132,13 +132,13 @@ fn lose_member(brokers: &str, folder: &Path) -> Result<()> {
     member.wait()?;
     let since = Stopwatch::start();
     while !describe()?.stdout.contains("Empty") {
-        ensure!(since.left_of(TIMEOUT).is_some(), "the group keeps a dead member: {}", describe()?.stdout);
+        ensure!(since.left_of(TIMEOUT).is_some(), "the killed member is still in the group: {}", describe()?.stdout);
         pause::short();
     }
     Ok(())
 }
 
-/// Returns true if a described group has a committed offset.
+/// Returns true if this output of `ottla group describe --json` shows a committed offset above 0.
 fn has_committed(group: &str) -> bool {
     group
         .split("\"committed_offset\":")

@@ -17,9 +17,9 @@ use crate::kit::cache::{cached, run};
 use crate::kit::{Kind, Stopwatch, programs};
 use podman::Podman;
 
-/// Time limit for the start of a compose file's cluster.
+/// How long to wait for a container, or for a compose file's cluster, to become ready.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Time limit from the start of a container until clients are served.
+/// The startup time, from container start until clients are served, that the fastest of three starts must meet.
 const START_LIMIT: Duration = Duration::from_millis(100);
 
 const JAVA: &[(&str, &str)] = &[
@@ -77,7 +77,7 @@ fn start(harness: &Harness, name: &str) -> Result<String> {
                 if let Some(line) = log.lines().find(|line| line.contains("Kafka Server started")) {
                     break line.to_owned();
                 }
-                ensure!(since.left_of(LIMIT).is_some(), "not ready after {LIMIT:?}:\n{log}");
+                ensure!(since.left_of(LIMIT).is_some(), "the container is not ready after {LIMIT:?}:\n{log}");
                 crate::pause::short();
             };
             let started = podman.run(&["inspect", "--format", "{{.State.StartedAt}}", id])?;
@@ -88,8 +88,8 @@ fn start(harness: &Harness, name: &str) -> Result<String> {
         }
         took.sort();
         match took.first() {
-            Some(best) if *best <= START_LIMIT => Ok(format!("{took:?}")),
-            _ => bail!("took {took:?}, more than {START_LIMIT:?}"),
+            Some(best) if *best <= START_LIMIT => Ok(format!("three starts took {took:?}")),
+            _ => bail!("three starts took {took:?}, each more than {START_LIMIT:?}"),
         }
     })
 }
@@ -192,12 +192,12 @@ fn use_cluster(podman: &Podman) -> Result<String> {
     let took = since.elapsed();
     topics(&["--create", "--topic", "greetings", "--partitions", "3", "--replication-factor", "3"])?;
     let described = topics(&["--describe", "--topic", "greetings"])?;
-    ensure!(described.contains("PartitionCount: 3\tReplicationFactor: 3"), "{described}");
+    ensure!(described.contains("PartitionCount: 3\tReplicationFactor: 3"), "wrong topic description: {described}");
     let brokers = "localhost:9192,localhost:9292,localhost:9392";
     programs::kcat(brokers, &["-P", "-t", "greetings", "-X", "acks=all"], b"one\ntwo\nthree\n")?.ok()?;
     let output = programs::kcat(brokers, &["-C", "-t", "greetings", "-o", "beginning", "-e", "-q"], b"")?.ok()?;
     let mut received: Vec<&str> = output.lines().collect();
     received.sort_unstable();
-    ensure!(received == ["one", "three", "two"], "received {received:?}");
-    Ok(format!("ready after {took:?}"))
+    ensure!(received == ["one", "three", "two"], "the consumer received the wrong records: {received:?}");
+    Ok(format!("the cluster was ready after {took:?}"))
 }

@@ -10,7 +10,7 @@ pub struct Difference {
     pub reason: &'static str,
 }
 
-/// The goal is an empty list.
+/// The accepted differences. The goal is an empty list.
 pub const DIFFERENCES: &[Difference] = &[
     Difference {
         check: "directory",

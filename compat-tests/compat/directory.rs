@@ -102,7 +102,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let broker = node.start(writer)?;
     same(&written, &state_of(&broker)?, "after the second exchange")?;
     broker.stop()?;
-    Ok(format!("{} equal lines of state, {read} files read", written.lines().count()))
+    Ok(format!("{} lines of state matched; read {read} files", written.lines().count()))
 }
 
 /// Returns the writer and the reader of a check: the words before and after `to` in its name.
@@ -112,9 +112,9 @@ fn writer_and_reader(name: &str) -> (Kind, Kind) {
     (kind(writer.rsplit(' ').next()), kind(reader.split(' ').next()))
 }
 
-/// Creates topics with and without configs, records of every codec, keys, headers, tombstones, an idempotent Java
-/// producer, several segments and deleted topics. Records are deleted only before a clean shutdown: Apache Kafka writes
-/// log start offsets once a minute, and loses more recent changes to them when killed.
+/// Writes the initial data. It covers topics with and without configs, every codec, keys, headers, tombstones, an
+/// idempotent Java producer, several segments and a deleted topic. Records are deleted only before a clean shutdown:
+/// Apache Kafka checkpoints log start offsets once a minute, and loses more recent changes to them when killed.
 fn write_first(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
     let node_id = broker.node().layout().node_id.to_string();
     create(harness, broker, "plain", &["--partitions", "3"])?;

@@ -24,7 +24,7 @@ pub fn dump(tools: &Tools, log_dirs: &[PathBuf], clean: bool) -> Result<usize> {
         }
     }
     if logs.is_empty() || metadata.is_empty() {
-        bail!("no logs in {log_dirs:?}: {logs:?} {metadata:?}");
+        bail!("log files are missing in {log_dirs:?}: found partition files {logs:?}, metadata files {metadata:?}");
     }
     let compacted = Compacted::of(log_dirs.iter().map(PathBuf::as_path))?;
     let check = |flags: &[&str], files: &[String]| check(tools, &compacted, flags, files);
@@ -54,7 +54,7 @@ fn check(tools: &Tools, compacted: &Compacted, flags: &[&str], files: &[String])
     let faults = dump_log::faults(&text, compacted);
     if output.status != 0 || !faults.is_empty() {
         bail!(
-            "DumpLogSegments {flags:?} ended with {} and printed\n{}",
+            "DumpLogSegments {flags:?} exited with status {} and printed\n{}",
             output.status,
             faults.get(..20).unwrap_or(&faults).join("\n")
         );

@@ -14,7 +14,7 @@ use anyhow::{Result, bail};
 use super::Entry;
 use crate::kit::{Layout, Stopwatch};
 
-/// Session timeout of the consumer protocol, which the broker sets (KIP-848).
+/// Session timeout for the consumer protocol (KIP-848), where it is a broker setting rather than a client setting.
 const SESSION: Duration = Duration::from_secs(12);
 /// Time limit that covers the start of a JVM, a session timeout and a rebalance on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(180);

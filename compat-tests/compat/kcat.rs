@@ -81,7 +81,7 @@ fn large(harness: &Harness, name: &str) -> Result<String> {
     let mut expected = String::new();
     for n in 0..4_u8 {
         let path = folder.join(n.to_string());
-        // Each piece of ten bytes is unique, so that misplaced bytes are detected too.
+        // Build the value from unique ten-byte pieces, so that the comparison also detects misplaced bytes.
         let mut value = String::new();
         for piece in 0..99_990 {
             write!(value, "{n}:{piece:07},")?;
@@ -156,7 +156,7 @@ fn consume(address: &str, topic: &str, options: &[&str]) -> Result<String> {
 
 fn same(expected: &str, seen: &str) -> Result<()> {
     if expected != seen {
-        bail!("(-: written, +: read)\n{}", difference(expected, seen));
+        bail!("kcat did not read back what it wrote (-: written, +: read)\n{}", difference(expected, seen));
     }
     Ok(())
 }

@@ -69,8 +69,8 @@ fn logins(harness: &Harness, name: &str) -> Result<String> {
     clients.run("TopicCommand", &alice, &["--create", "--topic", "t"])?.ok()?;
     let create = ["--create", "--max-life-time-period", "-1"];
     let token = clients.run("DelegationTokenCommand", &alice, &create)?.ok()?;
-    ensure!(token.contains("User:ALICE"), "the rules map the principal to the wrong name\n{token}");
-    // Produce for six seconds, so that the client has to re-authenticate several times.
+    ensure!(token.contains("User:ALICE"), "the principal alice was not mapped to User:ALICE\n{token}");
+    // Produce for six seconds, so that the client has to re-authenticate several times (sessions last two seconds).
     let load = ["--topic", "t", "--num-records", "600", "--throughput", "100", "--record-size", "100"];
     clients.run("ProducerPerformance", &alice, &load)?.ok()?;
 

@@ -44,7 +44,7 @@ pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Sen
     let mut rng = Rng::new(now_ms());
     let (result, kills) = std::thread::scope(|scope| {
         let work = scope.spawn(move || {
-            // Dropping the sender stops the kills, even if `work` panics.
+            // Hold the sender until `work` returns or panics. Dropping the sender ends the kill loop below.
             let _ended = ended;
             work()
         });

@@ -51,7 +51,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let load = ["--topic", TOPIC, "--num-records", "300", "--throughput", "100", "--record-size", "10"];
     tool("org.apache.kafka.tools.ProducerPerformance", &load)?;
     wait_for(&cluster, "\norg_apache_kafka_producer_request_latency_avg{")?;
-    Ok(format!("lag {}", expected.values().sum::<i64>()))
+    Ok(format!("the metrics show a total lag of {} records", expected.values().sum::<i64>()))
 }
 
 /// Returns the lag of each partition in the output of `kafka-consumer-groups`.

@@ -35,8 +35,8 @@ fn with_tokens(harness: &Harness, name: &str) -> Result<String> {
         ("sasl.oauthbearer.client.credentials.client.secret", SECRET.to_owned()),
     ];
     replicate(harness, name, layout, "OAUTHBEARER", &logins, &common)?;
-    ensure!(server.tokens() >= 6, "the nodes got only {} tokens", server.tokens());
-    Ok(format!("{} tokens", server.tokens()))
+    ensure!(server.tokens() >= 6, "the authorization server issued only {} tokens", server.tokens());
+    Ok(format!("the authorization server issued {} tokens", server.tokens()))
 }
 
 fn with_tickets(harness: &Harness, name: &str) -> Result<String> {
@@ -50,7 +50,7 @@ fn with_tickets(harness: &Harness, name: &str) -> Result<String> {
 }
 
 /// Starts a cluster in which all connections between nodes need a login, and lets it replicate records for a while.
-/// `logins` are properties that get a listener and mechanism prefix, `common` are node-wide properties. The producer
+/// `logins` are properties that get a listener and mechanism prefix; `common` are node-wide properties. The producer
 /// gets both.
 fn replicate(
     harness: &Harness,

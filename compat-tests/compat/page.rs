@@ -33,7 +33,7 @@ pub fn today() -> String {
 
 /// Converts days since 1970-01-01 to a date of the Gregorian calendar.
 fn date(days: u64) -> String {
-    // Years start in March here, so that the leap day is the last day of a year.
+    // Count days from 0000-03-01 and let each year start in March, so that the leap day is the last day of a year.
     let days = days + 719_468;
     let (era, day_of_era) = (days / 146_097, days % 146_097);
     let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;

@@ -54,7 +54,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
             let (bytes, _) = rate.map_err(|_| anyhow!("{who} panicked"))?.with_context(|| format!("{name}: {who}"))?;
             let share = bytes as f64 / (time.as_secs_f64() * f64::from(QUOTA));
             ensure!((share - 1.0).abs() <= TOLERANCE, "{who} used {:.1} % of its quota", share * 100.0);
-            report.push(format!("{who} {:.1} %", share * 100.0));
+            report.push(format!("{who} used {:.1} % of its quota", share * 100.0));
         }
         Ok(report.join(", "))
     })

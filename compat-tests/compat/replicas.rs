@@ -1,6 +1,6 @@
 //! Runs ReplicaVerificationTool, which fetches all replicas and compares them. The replicas on three nodes must agree
-//! after one node was killed and another was stopped under load. The tool must also detect a batch that was altered on
-//! one replica.
+//! after records were produced with one node killed, and then with another stopped. The tool must also detect a batch
+//! that was altered on one replica.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::rng::Rng;
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 /// Time limit for a restarted node to rejoin the ISR, and for the tool to compare everything.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// Maximum number of runs of the tool, which sometimes loses a response.
+/// Maximum number of runs of the tool, which sometimes loses a replica's fetch response.
 const ATTEMPTS: usize = 4;
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 /// Topics of this check with their number of partitions.
@@ -68,7 +68,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let partition = format!("partition {}-0 has unmatched checksum at offset {at};", WIDE.0);
     ensure!(
         line.contains(&partition) && line.contains(&format!("replica {b}'s")),
-        "for a changed batch the tool printed {line}"
+        "the tool did not report the altered batch; it printed: {line}"
     );
     Ok(format!("{equal}; a changed batch of one replica is detected"))
 }

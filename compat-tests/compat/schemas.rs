@@ -54,7 +54,7 @@ fn run(harness: &Harness, _: &str) -> Result<String> {
         missing.push(format!("{} {low}-{high}", table::name(schemas, *key)?));
     }
     Ok(format!(
-        "{} of Apache Kafka's {} APIs; missing: {}",
+        "advertises {} of Apache Kafka's {} APIs; missing: {}",
         ours.len(),
         theirs.len(),
         if missing.is_empty() { "none".to_owned() } else { missing.join(", ") }
@@ -89,9 +89,13 @@ fn versions_command(harness: &Harness, _: &str) -> Result<String> {
     let faults: Vec<&String> =
         ours.iter().skip(1).filter(|line| !line.contains("UNSUPPORTED") && !theirs.contains(line)).collect();
     if !faults.is_empty() || ours.len() < 10 {
-        bail!("lines that Apache Kafka does not have: {faults:#?}");
+        bail!("the output is too short, or has lines that are not printed for Apache Kafka: {faults:#?}");
     }
     let absent = ours.iter().filter(|line| line.contains("UNSUPPORTED"));
     let absent: Vec<&str> = absent.filter_map(|line| line.split('(').next()).collect();
-    Ok(if absent.is_empty() { "all".to_owned() } else { format!("{} not served: {}", absent.len(), absent.join(" ")) })
+    Ok(if absent.is_empty() {
+        "all APIs are served".to_owned()
+    } else {
+        format!("{} APIs are not served: {}", absent.len(), absent.join(" "))
+    })
 }

@@ -32,7 +32,8 @@ const ATTEMPTS: usize = 6;
 /// Minimum time for these attempts: `ottla` is fast enough to use them all up during one GC pause of Apache Kafka.
 const RETRY_TIME: Duration = Duration::from_secs(10);
 
-/// Runs the script line by line on both brokers and reports every output that differs.
+/// Runs the script line by line on the broker under test (`judged`) and on Apache Kafka (`reference`). Reports every
+/// output that differs.
 #[expect(clippy::print_stdout, reason = "--show is for the person at the terminal")]
 pub fn compare(harness: &Harness, name: &str, script: &str, judged: &Target, reference: &Target) -> Result<String> {
     let lines: Vec<&str> = script.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#')).collect();
@@ -49,7 +50,7 @@ pub fn compare(harness: &Harness, name: &str, script: &str, judged: &Target, ref
                 let theirs = scope.spawn(|| reference.output(line, &ignored));
                 (judged.output(line, &ignored), theirs.join())
             });
-            let Ok(theirs) = theirs else { bail!("`{line}` panicked") };
+            let Ok(theirs) = theirs else { bail!("the thread that ran `{line}` against Apache Kafka panicked") };
             let (ours, theirs) = (ours?, theirs?);
             let is_persistent = attempts >= ATTEMPTS && since.left_of(RETRY_TIME).is_none();
             if ours == theirs || is_persistent || !is_read_only(line) {
@@ -68,7 +69,7 @@ pub fn compare(harness: &Harness, name: &str, script: &str, judged: &Target, ref
     if !faults.is_empty() {
         bail!("{} of {compared} outputs differ (-: Apache Kafka, +: tested)\n{}", faults.len(), faults.join("\n"));
     }
-    Ok(format!("{compared} equal outputs"))
+    Ok(format!("compared {compared} outputs and found no difference"))
 }
 
 /// Returns true if the command can be repeated without side effects.

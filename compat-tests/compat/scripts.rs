@@ -61,7 +61,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         .chain([Entry::isolated(TWO_LOG_DIRS.0, run_on_two_dirs)])
         .chain(TRANSACTIONS.iter().map(|(name, _)| Entry::isolated(*name, run_without_verification)))
         .chain(ACLS.iter().map(|(name, _)| Entry::isolated(*name, run_with_authorizer)))
-        // Only with `--all`: these take two minutes, mostly waiting for Apache Kafka to detect a dead broker.
+        // Run the cluster scripts only with `--all`: they take two minutes, mostly waiting for Apache Kafka to detect a
+        // dead broker.
         .chain(CLUSTER.iter().filter(|_| options.all).map(|(name, _)| Entry::isolated(*name, run_on_clusters)))
         .collect()
 }

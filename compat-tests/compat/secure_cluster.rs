@@ -82,7 +82,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let stored: u32 = offsets.lines().filter_map(|line| line.rsplit(':').next()?.parse::<u32>().ok()).sum();
     ensure!(stored == RECORDS, "records were lost or duplicated: {stored} are stored\n{offsets}{report}");
     cluster.end(true)?;
-    Ok(format!("{stored} records, 3 kills, 3 new certificates"))
+    Ok(format!("stored {stored} records across 3 node kills and 3 certificate replacements"))
 }
 
 /// Returns the keys and values of the documented configuration.
@@ -98,7 +98,7 @@ fn documented() -> Result<Vec<(String, String)>> {
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .collect();
     if pairs.len() < 10 {
-        bail!("the documented configuration has only {} lines", pairs.len());
+        bail!("the documented configuration has only {} keys", pairs.len());
     }
     Ok(pairs)
 }

@@ -27,7 +27,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         let output = programs::kcat(&broker.address(), &["-L", "-m", "10"], b"")?.ok()?;
         took.push(broker.process().started().elapsed());
         if !output.contains("1 brokers:") {
-            bail!("kcat -L printed\n{output}");
+            bail!("kcat -L did not list exactly one broker:\n{output}");
         }
         if kind == Kind::Kafka {
             break;
@@ -37,7 +37,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     took.sort();
     // Compare only the fastest start with the limit, so that other load on the machine does not fail the check.
     match took.first() {
-        Some(best) if *best <= limit => Ok(format!("{took:?}")),
-        _ => bail!("took {took:?}, more than {limit:?}"),
+        Some(best) if *best <= limit => Ok(format!("the starts took {took:?}")),
+        _ => bail!("every start took longer than {limit:?}: {took:?}"),
     }
 }

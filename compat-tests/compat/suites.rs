@@ -28,7 +28,7 @@ const SUITES: &[&dyn Suite] =
 /// A test that is known to fail runs by default only if its time limit is at most this.
 const SHORT: Duration = Duration::from_secs(60);
 
-/// Checks whose tests use transactions on three nodes, one of which is killed every 10 seconds.
+/// The checks that also run on three nodes while one node is killed every 10 seconds.
 const UNDER_KILLS: &[&str] =
     &["kgo TestTxnEtl", "kgo TestGroupETL", "librdkafka-cluster 0098", "librdkafka-cluster 0103"];
 const KILLS_SUFFIX: &str = " under kills";
@@ -154,7 +154,7 @@ fn list_is_complete(_: &Harness, name: &str) -> Result<String> {
     }
     let count = |verdict| rows.iter().filter(|row| row.verdict == verdict).count();
     Ok(format!(
-        "{} expected to pass, {} not yet, {} that fail against Apache Kafka, {} without a broker",
+        "{} tests should pass, {} do not pass yet, {} fail against Apache Kafka, {} need no broker",
         count(Verdict::Pass) + count(Verdict::Racy) + count(Verdict::Long),
         count(Verdict::NotYet),
         count(Verdict::KafkaFails),
@@ -192,7 +192,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         }
         let waiting = rows.iter().filter(|row| against == Kind::Ottla && row.verdict == Verdict::NotYet);
         let waiting = waiting.map(|row| format!("not yet: {} ({})", row.test, row.reason));
-        let remarks: Vec<String> = again.then(|| "at the second try".to_owned()).into_iter().chain(waiting).collect();
+        let remarks: Vec<String> = again.then(|| "passed on a retry".to_owned()).into_iter().chain(waiting).collect();
         Ok(remarks.join(", "))
     };
     match suite.needs_cluster() {
@@ -214,9 +214,9 @@ fn run_under_kills(harness: &Harness, name: &str) -> Result<String> {
     let failed: Vec<&str> =
         tests.map(|row| row.test).filter(|test| outcomes.get(*test) != Some(&Outcome::Passed)).collect();
     if !failed.is_empty() {
-        bail!("failed: {failed:?}\n{}", check_run.last_output());
+        bail!("these tests did not pass: {failed:?}\n{}", check_run.last_output());
     }
-    Ok(format!("{kills} kills of brokers"))
+    Ok(format!("brokers were killed {kills} times"))
 }
 
 /// Deletes the topics whose names contain the name of a test, so that a second try does not find topics left by the

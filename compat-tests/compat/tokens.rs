@@ -45,7 +45,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let reason = "Delegation Token requests are not allowed";
     ensure!(
         refused.status != 0 && refused.stderr.contains(reason),
-        "a token login should not create tokens: {refused:?}"
+        "creating a token with a token login did not fail with the expected error: {refused:?}"
     );
 
     tokens(&alice, &["--renew", "--renew-time-period", "3600000", "--hmac", hmac])?.ok()?;

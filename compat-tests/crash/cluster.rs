@@ -256,7 +256,7 @@ impl Cluster<'_> {
                 return Ok(connection);
             }
         }
-        anyhow::bail!("no node besides {not} responds")
+        anyhow::bail!("no node other than node {not} accepts a connection")
     }
 
     /// Waits until the metadata of a node other than `not` satisfies `holds`. Returns that metadata.
@@ -371,8 +371,8 @@ impl Cluster<'_> {
         }
         let batches = replicas::compare(&self.nodes, &self.topics)?;
         Ok(format!(
-            "{total} records acknowledged, none lost, duplicated or moved; {commits} commits, {joins} joins of {} members; \
-             {batches} batches are the same on all nodes",
+            "{total} records acknowledged, none lost, duplicated or moved; {} members committed {commits} times \
+             and joined {joins} times; {batches} batches are the same on all nodes",
             members.len()
         ))
     }

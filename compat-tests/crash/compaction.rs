@@ -134,8 +134,8 @@ fn verify(connection: &mut Connection, loads: &[Load]) -> Result<usize> {
     Ok(records)
 }
 
-/// Produces for at least `least`, and kills the broker when a file of the targeted compaction stage appears. Waits at
-/// most two seconds for such a file.
+/// Produces for the duration `least`, then kills the broker when a file of the targeted compaction stage appears. Waits
+/// at most two seconds for such a file.
 fn load_and_kill(
     running: Running,
     loads: &mut [Load],
@@ -152,7 +152,7 @@ fn load_and_kill(
             Aim::Cleaned => Some(".cleaned"),
             Aim::Swap => Some(".swap"),
         };
-        // A busy loop, because a swap takes less time than the shortest pause.
+        // Poll without sleeping: a `.swap` file exists so briefly that even the shortest sleep could miss it.
         while wanted.is_some_and(|suffix| !has_file(folders, suffix))
             && watch.left_of(least + Duration::from_secs(2)).is_some()
         {

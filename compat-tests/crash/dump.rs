@@ -10,8 +10,8 @@ use crate::kit::dump_log::{self, Compacted};
 /// Number of files in one call of the tool.
 const AT_ONCE: usize = 50;
 
-/// Runs DumpLogSegments on the log directory. Offsets may be missing in partitions that the cleaner's checkpoint lists,
-/// and in the topics given by the parameter `and` (name and partition count).
+/// Runs DumpLogSegments on the log directory. Gaps in the offsets are accepted in partitions that the cleaner's
+/// checkpoint lists, and in the topics given by the parameter `and` (name and partition count).
 ///
 /// # Errors
 /// The tool reports a fault; the error quotes that line of the output.
@@ -38,7 +38,8 @@ pub fn all(log_dir: &Path, and: &[(&str, i32)]) -> Result<String> {
     let tools = Tools::start()?;
     let (logs, indexes) = (with(&["log"]), with(&["index", "timeindex", "txnindex", "snapshot"]));
     ensure!(!logs.is_empty(), "no logs in {}", log_dir.display());
-    // With `--deep-iteration`, the tool also looks up each entry of the indexes beside a log.
+    // Make three passes: read the records of the segments, sanity-check the indexes, then dump the indexes and
+    // snapshots.
     for (files, how) in [(&logs, &["--deep-iteration"][..]), (&indexes, &["--index-sanity-check"]), (&indexes, &[])] {
         for chunk in files.chunks(AT_ONCE) {
             let list: Vec<String> = chunk.iter().map(|path| path.display().to_string()).collect();
@@ -49,5 +50,5 @@ pub fn all(log_dir: &Path, and: &[(&str, i32)]) -> Result<String> {
             ensure!(output.status == 0 && fault.is_none(), "DumpLogSegments {how:?}: {}", fault.unwrap_or(&text));
         }
     }
-    Ok(format!("DumpLogSegments: {} logs, {} indexes and snapshots are valid", logs.len(), indexes.len()))
+    Ok(format!("DumpLogSegments accepted {} segments and {} index and snapshot files", logs.len(), indexes.len()))
 }

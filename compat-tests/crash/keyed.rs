@@ -62,7 +62,7 @@ fn make_records(
 /// Maps each key of one producer to the number of the last record with that key.
 pub type Last = BTreeMap<u64, u64>;
 
-/// Reads batches in offset order. Returns the last record of each key, by producer.
+/// Reads batches in offset order. Returns the number of each key's last record, by producer.
 ///
 /// # Errors
 /// A record was not sent by any producer, or a producer's records are out of order.
@@ -95,7 +95,7 @@ pub fn expected(producer: usize, acknowledged: u64) -> Last {
 /// Compares a partition with the acknowledgements of its producers.
 ///
 /// # Errors
-/// The first key whose last value is lost or outdated, or the first record that is not at its acknowledged
+/// The last value of a key is lost or outdated, or a record is not at its acknowledged
 /// offset.
 pub fn verify(batches: &[StoredBatch], loads: &[&Load]) -> Result<()> {
     let mut last_records = last_records(batches, true)?;
@@ -166,7 +166,8 @@ mod tests {
         numbers.iter().map(one).collect()
     }
 
-    /// Verifies a log. More records were sent than acknowledged, and the first acknowledged offset is `base`.
+    /// Verifies a log against a producer whose acknowledged records start at offset `base`, and whose last ten records
+    /// are unacknowledged.
     fn check(numbers: &[u64], base: i64) -> Result<(), String> {
         let load = Load::remembered(KEYED, 0, ACKNOWLEDGED + 10, vec![(0, ACKNOWLEDGED, base)]);
         verify(&log(numbers), &[&load]).map_err(|error| error.to_string())

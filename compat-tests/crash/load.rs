@@ -25,7 +25,7 @@ pub struct Workload {
     pub make: fn(usize, u64, u64, Producer, &mut Rng) -> Result<Vec<u8>>,
 }
 
-/// Numbered values without keys; none may be lost.
+/// Numbered values without keys. The broker must keep all of them.
 pub const RAW: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_batch: 20, make: raw };
 
 /// Maximum number of batches in flight. A broker detects duplicates only among a producer's last five batches.
@@ -150,7 +150,7 @@ impl Load {
             }
             self.acknowledge(offset)?;
             sent -= 1;
-            // Short pauses between bursts limit the amount of data, because each round reads everything again.
+            // Pause now and then to keep the log small: the test reads all of it again after each crash.
             if rng.below(8) == 0 {
                 pause::short();
             }

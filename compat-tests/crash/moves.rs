@@ -46,7 +46,7 @@ impl Moves {
             let index = self.rng.below(PARTITIONS.unsigned_abs().into());
             let Some(target) = targets.get_mut(usize::try_from(index)?) else { continue };
             let place = dirs.iter().position(|dir| dir.join(format!("{TOPIC}-{index}")).is_dir());
-            // A move in progress is usually left alone; one time in eight it is requested again.
+            // Request a move if none is in progress. One time in eight, repeat the request for a move in progress.
             let is_under_way = target.is_some() && *target != place;
             if !is_under_way || self.rng.below(8) == 0 {
                 self.completed += u64::from(target.is_some() && *target == place);

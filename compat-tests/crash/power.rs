@@ -27,7 +27,7 @@ use disk::{Disk, FileSystem};
 use image::Image;
 use records::{PLAIN, Records, SYNCED};
 
-/// Time after which rolled segments have been flushed.
+/// Time that the node is given to flush its rolled segments.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 /// Time limit for a controlled shutdown.
 const STOPPED: Duration = Duration::from_secs(60);
@@ -131,13 +131,13 @@ fn run_rounds(
     (rounds, acts): (u64, &[Act]),
     rng: &mut Rng,
 ) -> Result<()> {
-    // The disk is mounted over the node's first log directory.
+    // Mount the disk at the path that the node will use as its first log directory.
     let disk = Disk::new(kind, &dir.join(contender.text()).join("data-0"), rng)?;
     let site = Site::new(contender, dir, KEYS)?;
     let log_dir = site.log_dir().context("no log directory")?;
     ensure!(
         log_dir == disk.path(),
-        "the disk is at {}, the log directory at {}",
+        "the disk is mounted at {}, but the log directory is {}",
         disk.path().display(),
         log_dir.display()
     );

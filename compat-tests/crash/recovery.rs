@@ -11,6 +11,8 @@ use crate::raw::{Connection, admin};
 const TOPIC: &str = "large";
 const PARTITIONS: i32 = 4;
 
+/// Writes `gib` GiB of records, kills the broker, and returns a summary of how long the restart took.
+///
 /// # Errors
 /// Records are missing after the restart.
 pub fn measure(contender: Contender, dir: &Path, gib: u64) -> Result<String> {
@@ -29,5 +31,5 @@ pub fn measure(contender: Contender, dir: &Path, gib: u64) -> Result<String> {
     ensure!(before == after, "the restart changed the end offsets from {before:?} to {after:?}");
     running.stop()?;
     let per_gib = took.as_secs_f64() / (bytes as f64 / (1u64 << 30) as f64);
-    Ok(format!("restart after SIGKILL: {:.2} s, {per_gib:.2} s per GiB of log", took.as_secs_f64()))
+    Ok(format!("the restart after SIGKILL took {:.2} s, {per_gib:.2} s per GiB of log", took.as_secs_f64()))
 }

@@ -1,4 +1,4 @@
-//! Reads partitions from the start, and compares them with the acknowledgements of their producers.
+//! Reads partitions from the start, and compares their records with the acknowledgements that the producers received.
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -6,7 +6,7 @@ use super::load::Load;
 use super::{PARTITIONS, TOPIC};
 use crate::raw::{Connection, frames, records};
 
-/// Returns offset and value of every record in a partition.
+/// Returns the offset and value of every record in a partition.
 ///
 /// # Errors
 /// A batch is damaged, or an offset is missing or duplicated.
@@ -17,21 +17,21 @@ pub fn read(connection: &mut Connection, topic: &str, partition: i32) -> Result<
         let (_, high_watermark, bytes) =
             frames::decode_fetch(response)?.pop().context("the Fetch response has no partition")?;
         for (offset, value) in records(&bytes)? {
-            ensure!(offset == next, "{topic}-{partition}: offset {offset} instead of {next}");
+            ensure!(offset == next, "{topic}-{partition}: read offset {offset} instead of {next}");
             next += 1;
             found.push((offset, value));
         }
         if next >= high_watermark {
             return Ok(found);
         }
-        ensure!(!bytes.is_empty(), "{topic}-{partition} has nothing at {next}, its high watermark is {high_watermark}");
+        ensure!(!bytes.is_empty(), "{topic}-{partition} lacks offset {next} below its high watermark {high_watermark}");
     }
 }
 
-/// Verifies the records of all producers in both partitions. Returns the number of records.
+/// Verifies the records of all producers in every partition of [`TOPIC`]. Returns the number of records.
 ///
 /// # Errors
-/// The first record that is lost, duplicated, out of order, or not at its acknowledged offset.
+/// A record is lost, duplicated, out of order, or not at its acknowledged offset.
 pub fn verify_all(connection: &mut Connection, loads: &[Load]) -> Result<u64> {
     let mut total = 0;
     for partition in 0..PARTITIONS {
@@ -43,7 +43,7 @@ pub fn verify_all(connection: &mut Connection, loads: &[Load]) -> Result<u64> {
     Ok(total)
 }
 
-/// Compares the records of one partition with the acknowledgements of its producers.
+/// Compares the records of one partition with the acknowledgements that its producers received.
 ///
 /// # Errors
 /// The same as for [`verify_all`].

@@ -40,7 +40,8 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
     let mut next = |any: bool| -> Result<String> {
         loop {
             let line = answers.next().context("the JVM has ended")?.with_context(|| process.log_tail())?;
-            // `authorizeByResourceType` also authorizes individual resources; skip those audit lines.
+            // For an `any` question (`authorizeByResourceType`), Kafka also authorizes individual resources. Skip their
+            // audit lines, and return only the answer.
             if !any || line.starts_with("any ") {
                 return Ok(line);
             }

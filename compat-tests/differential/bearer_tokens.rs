@@ -147,7 +147,8 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &Encodi
         .with("sasl.oauthbearer.expected.audience", "kafka,other")
         .with("sasl.oauthbearer.expected.issuer", "idp");
     let mut client = Client::new(Node::new(dir, layout)?.start(kind)?)?;
-    // Create the tokens only now: startup may take longer than the 30 seconds of clock skew that the broker allows.
+    // Create the tokens after the startup, which may be slow: the token that "expired a moment ago" must still be
+    // within the 30 seconds of clock skew that the broker allows.
     let messages = messages(signing)?;
     for (part, port, messages) in
         [("unsecured tokens", unsecured, &messages.unsecured), ("signed tokens", signed, &messages.signed)]

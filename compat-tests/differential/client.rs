@@ -200,7 +200,7 @@ impl Client {
         self.settle()
     }
 
-    /// Stops the broker with SIGTERM and returns its node.
+    /// Stops the broker with SIGTERM and returns its node and this client's normalizer.
     ///
     /// # Errors
     /// The broker does not stop.
@@ -267,7 +267,7 @@ impl Client {
         keep: impl Fn(&str) -> bool,
     ) -> Result<()> {
         let body = frame(0, layout, request)?;
-        // Skip the length, the header and the client id "judge". A flexible header ends with its tagged fields.
+        // Skip the length and the header: 19 bytes with the client id "judge", plus one if the header is flexible.
         let body = body.get(19 + usize::from(R::header_version(layout) == 2)..).unwrap_or_default();
         self.send_body(label, R::KEY, version, body, |value| {
             let mut lines = value.lines();
@@ -300,8 +300,8 @@ impl Client {
         let lines = match self.exchange(bytes)? {
             Err(why) => vec![why],
             Ok(response) => {
-                // Skip the header: the correlation id, plus tagged fields in all flexible headers but that of
-                // ApiVersions (KIP-511).
+                // Skip the header: the correlation id and, in flexible versions, one byte for tagged fields. The header
+                // of an ApiVersions response never has tagged fields (KIP-511).
                 let header =
                     if response_schema.flexible.has(version) && key != ApiVersionsRequest::KEY { 5 } else { 4 };
                 match response_schema.read(response.get(header..).unwrap_or_default(), version) {
@@ -421,7 +421,7 @@ impl Client {
     pub fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         match self.try_call(version, request)? {
             Ok(response) => Ok(response),
-            Err(why) => bail!("{why}: API {} v{version}", R::KEY),
+            Err(why) => bail!("the request for API {} v{version} failed: {why}", R::KEY),
         }
     }
 
@@ -462,7 +462,7 @@ impl Client {
             MetadataRequest::default().with_topics(Some(vec![requested])).with_allow_auto_topic_creation(false);
         let response = self.call(12, &request)?;
         let id = response.topics.first().map_or(Uuid::nil(), |topic| topic.topic_id);
-        // Recorded responses show ids as placeholders. Assign this id's now, so that both brokers get the same one.
+        // Assign the placeholder that stands for this id in recorded responses now, so it is the same for both brokers.
         self.normalizer.normalize(&id.to_string());
         Ok(id)
     }

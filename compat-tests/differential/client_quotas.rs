@@ -91,7 +91,7 @@ pub fn run(client: &mut Client) -> Result<()> {
         describe_all(client, label)?;
     }
     describe(client)?;
-    // Remove all quotas, or later parts of the script would be throttled.
+    // Remove all quotas, so that the tests that run after this one are not throttled.
     let keys: Quotas = &[
         ("producer_byte_rate", None),
         ("consumer_byte_rate", None),

@@ -34,7 +34,8 @@ pub fn run(client: &mut Client) -> Result<()> {
 /// Runs the parts that write the same records to `__consumer_offsets` every time.
 pub fn run_reproducible(client: &mut Client) -> Result<()> {
     client.create(&[topic(TOPIC, 4), topic(OTHER, 2)])?;
-    // Look up the topic ids now, so that they get the same placeholders for both brokers.
+    // Transcripts replace random ids with placeholders. Look up the topic ids now, so that they get the same
+    // placeholders for Ottla and Apache Kafka.
     client.id(TOPIC)?;
     client.id(OTHER)?;
     rejected(client)?;
@@ -476,7 +477,7 @@ fn rebalance_timeout(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Group configurations.
+/// Sets valid and invalid group configurations, and observes their effect on heartbeats and assignments.
 fn group_configs(client: &mut Client) -> Result<()> {
     let group = "c-configured";
     for (key, values) in [

@@ -193,7 +193,7 @@ fn partitions(client: &mut Client, led: Uuid) -> Result<()> {
 }
 
 fn envelopes(client: &mut Client) -> Result<()> {
-    // DefaultPrincipalData version 0: type, name, no token, no tagged fields.
+    // Encode User:ANONYMOUS as DefaultPrincipalData v0: version, type, name, token flag (false), no tagged fields.
     let principal = Bytes::from_static(b"\0\0\x05User\x0aANONYMOUS\0\0");
     let whole = frame(5, 9, &MetadataRequest::default())?;
     let metadata = Bytes::copy_from_slice(whole.get(4..).unwrap_or_default());

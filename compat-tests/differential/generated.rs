@@ -136,7 +136,8 @@ fn value(field: &Field, fill: Fill<'_>, path: &str) -> Value {
         return Value::Null;
     }
     match (&field.kind, field.name.as_str()) {
-        // Avoid the default 0, which means no response (acks), a follower (replica id) or an immediate timeout.
+        // Override the default of these fields: 0 would suppress the response (`Acks`), identify the sender as a
+        // follower (`ReplicaId`), or time out immediately (`TimeoutMs`).
         (_, "Acks" | "ReplicaId") => Value::Int(-1),
         (_, "TimeoutMs") => Value::Int(10_000),
         (FieldType::Text, _) if fill.names.of(field).is_some() => text(field, fill),

@@ -11,8 +11,8 @@ pub fn run(client: &mut Client) -> Result<()> {
     for (name, version) in
         [("judge", "1.0"), ("", ""), ("bad name!", "1.0"), ("judge", "-1"), ("-judge", "1"), ("a.b-c", "v1.0-x")]
     {
-        // Test which client software names and versions are rejected. Remove all entries except key 18 from `api_keys`:
-        // another check compares the full list.
+        // Test which client software names and versions are rejected. In a successful response, keep only ApiVersions
+        // (key 18) in `api_keys`: another check compares the full list.
         for v in 3..=4 {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(s(name))
@@ -38,7 +38,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     // that is still in development, then API keys that are removed, controller-only or unknown.
     for request in Schemas::kafka()?.all().filter(|schema| schema.role == "request") {
         let (Some(key), versions) = (request.key, request.versions) else { continue };
-        // ApiVersions has its own cases above.
+        // Skip ApiVersions, which has its own cases above.
         if key == 18 {
             continue;
         }

@@ -108,7 +108,7 @@ fn patterns() -> &'static [Regex; 5] {
     PATTERNS.get_or_init(|| {
         [
             "[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}",
-            // A member id as the coordinator of consumer groups generates it.
+            // A base64 member id, as used by the consumer protocol.
             r#"((?:member_id|leader): "|\bMember )([A-Za-z0-9_-]{22})("| is )"#,
             // Present-day timestamps, and timestamps close to `i64::MIN`.
             r"\b1[78][0-9]{11}\b|-92233702[0-9]{11}\b",

@@ -254,7 +254,7 @@ fn by_index(it: &mut ProduceResponse) {
     it.responses.iter_mut().for_each(|it| it.partition_responses.sort_by_key(|it| it.index));
 }
 
-/// Batches that are stored as sent, and those that are recompressed or get new timestamps.
+/// Produces batches in every codec to topics of every compression type and timestamp type, and reads them back.
 fn recompression(client: &mut Client) -> Result<()> {
     for target in ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"] {
         for times in ["CreateTime", "LogAppendTime"] {

@@ -78,7 +78,7 @@ pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
             actions.join("\n")
         );
     }
-    Ok(format!("seed {seed}, {SEQUENCES} sequences of {LENGTH}"))
+    Ok(format!("compared {SEQUENCES} sequences of {LENGTH} requests with seed {seed}"))
 }
 
 /// Returns a shorter or simpler sequence whose responses still differ.
@@ -118,19 +118,19 @@ fn shrink(
 
 /// Simplifications of an action. Each returns `None` if it does not apply.
 const SIMPLIFICATIONS: &[fn(&Action) -> Option<Action>] = &[
-    // Without a producer id.
+    // Remove the producer id.
     |action| match action {
         Action::Produce(times, codec, 0.., _, _) => Some(Action::Produce(times.clone(), *codec, -1, -1, -1)),
         _ => None,
     },
-    // Uncompressed.
+    // Turn off compression.
     |action| match action {
         Action::Produce(times, 1.., id, epoch, sequence) => {
             Some(Action::Produce(times.clone(), 0, *id, *epoch, *sequence))
         }
         _ => None,
     },
-    // One record fewer.
+    // Drop the first record, unless it is the only one.
     |action| match action {
         Action::Produce(times, codec, id, epoch, sequence) => {
             let (_, rest) = times.split_first().filter(|(_, rest)| !rest.is_empty())?;
@@ -155,7 +155,7 @@ fn action(rng: &mut Rng) -> Action {
             }
         }
         6 => Action::DeleteRecords(i64::from(small(rng, 25)) - 2),
-        // The special timestamps: latest offset (-1), earliest offset (-2), and largest timestamp (-3).
+        // Sometimes use a special timestamp: latest offset (-1), earliest offset (-2), and largest timestamp (-3).
         7 | 8 if rng.below(4) == 0 => Action::ListOffsets(-1 - i64::from(small(rng, 3))),
         7 | 8 => Action::ListOffsets(i64::from(small(rng, 32)) * 10),
         9 | 10 => Action::Fetch(i64::from(small(rng, 40)), small(rng, 600), small(rng, 3)),

@@ -92,7 +92,7 @@ fn strip_volatile(value: &mut Value) {
                     strip_volatile(value);
                 }
             }
-            // Mask the version of the metadata image against which a regular expression was resolved.
+            // In the record of a resolved regex subscription, mask the metadata image version: it varies between runs.
             if fields.contains_key("topics") && fields.contains_key("version") {
                 fields.insert("version".to_owned(), Value::from("SOME"));
             }
@@ -153,7 +153,7 @@ pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
     if !faults.is_empty() {
         bail!("{}", faults.join("\n"));
     }
-    Ok(format!("{all} records in the same order"))
+    Ok(format!("both brokers wrote the same {all} records in the same order"))
 }
 
 fn ordered(records: &[OffsetsRecord]) -> Vec<String> {

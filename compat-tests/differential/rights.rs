@@ -112,8 +112,8 @@ const SETS: &[(&str, &[Row])] = &[
     ),
 ];
 
-/// Starts a node with an additional SASL listener and runs the script. Returns the responses, and the keys of the APIs
-/// that the node serves but the script does not test.
+/// Starts a node with an additional SASL listener and sends it all requests of this module. Returns the responses, and
+/// the keys of the APIs that the node serves but this module does not test.
 ///
 /// # Errors
 /// The node does not start.
@@ -211,8 +211,8 @@ fn tokens(client: &mut Client, users: u16) -> Result<()> {
     Ok(())
 }
 
-/// Returns the InitProducerId request of a producer without a transactional id. The codec's default is an empty id, not
-/// null.
+/// Returns the InitProducerId request of a producer without a transactional id. The id is explicitly set to null,
+/// because `kafka-protocol` defaults to an empty string.
 fn idempotent_producer() -> InitProducerIdRequest {
     InitProducerIdRequest::default().with_transactional_id(None)
 }
@@ -236,7 +236,7 @@ fn create_coordinators(client: &mut Client) -> Result<()> {
         if (group, transaction, producer) == (Some(0), Some(105), 0) {
             return Ok(());
         }
-        ensure!(since.left_of(TIMEOUT).is_some(), "no coordinators: errors {group:?}, {transaction:?}, {producer}");
+        ensure!(since.left_of(TIMEOUT).is_some(), "still not ready: errors {group:?}, {transaction:?}, {producer}");
         pause::short();
     }
 }

@@ -15,7 +15,7 @@ const HOSTS: [&str; 4] = ["localhost", "", "127.0.0.1", "[::1]"];
 /// Addresses to connect to. The second one is reachable only if the listener is bound to all addresses.
 const ADDRESSES: [&str; 3] = ["127.0.0.1", "127.0.0.2", "[::1]"];
 
-/// Starts a broker for each host and returns how it looks to clients.
+/// Starts a broker for each host and returns lines that describe how each broker looks to clients.
 ///
 /// # Errors
 /// A broker does not start.

@@ -1,5 +1,5 @@
-//! The life of a topic: records are written, deleted and read through fetch sessions, configurations change, partitions
-//! are added, and the topic is deleted and created again under the same name.
+//! The life of a topic: records are written and deleted while fetch sessions are open, configurations change,
+//! partitions are added, and the topic is deleted and created again under the same name.
 
 use anyhow::Result;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;

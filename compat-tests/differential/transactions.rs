@@ -72,7 +72,7 @@ fn settle(client: &mut Client, transactional_id: &str) -> Result<()> {
             return Ok(());
         }
         if since.left_of(LIMIT).is_none() {
-            bail!("the transaction of {transactional_id:?} does not settle: {state:?}");
+            bail!("timed out waiting for {transactional_id:?} to load or finish its commit or abort: {state:?}");
         }
         crate::pause::short();
     }

@@ -13,7 +13,7 @@ const BLOCK: usize = 1 << 20;
 /// Codec number and compressed payload.
 pub type Bomb = (i16, Vec<u8>);
 
-/// Returns payloads of all codecs.
+/// Returns bombs for all codecs.
 ///
 /// # Errors
 /// A codec fails.

@@ -1,5 +1,5 @@
-//! `cargo x hostile --costly`: valid but expensive requests, alongside well-behaved ("honest") clients that must get
-//! prompt responses.
+//! `cargo x hostile --costly`: sends valid but expensive requests, alongside well-behaved ("honest") clients that must
+//! get prompt responses.
 
 mod client;
 mod fill;
@@ -33,7 +33,7 @@ use kinds::{Burst, Kind};
 use members::Subscriptions;
 use nodes::{LeaderState, Nodes};
 
-/// A broker whose resident memory exceeds this is killed, so that the machine does not run out of memory.
+/// An Ottla broker whose resident memory exceeds this is killed, so that the machine does not run out of memory.
 const KILL_ABOVE_KIB: u64 = 3 << 20;
 /// Time limit for a broker to finish requests whose clients have left.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -71,7 +71,7 @@ struct Limits {
 /// passed.
 ///
 /// `--quick` leaves out most of the kinds that are generated from schemas, `--nodes 1|3` selects one cluster size,
-/// `--kind PREFIX` selects among all kinds by the start of their names, `--max-ms N` is the longest wait of an honest
+/// `--kind PREFIX` selects among all kinds by the start of their names, `--max-ms N` is the latency limit of an honest
 /// client (100), `--mib N` the limit for resident memory (512), `--seconds N` the time limit for a kind (2),
 /// and `--against kafka` tests Apache Kafka instead.
 ///
@@ -133,7 +133,7 @@ fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, repor
     }
     ensure!(!checks.is_empty() || wanted(CREATION), "there is no kind whose name starts with `{prefix}`");
     checks.push(Check::new(format!("{of}: afterwards everything is there and works"), || lock().afterwards()));
-    // This check comes late: if its topics were created, they would slow down the other checks.
+    // Run this check near the end: if the broker did create the topics, they would slow down later checks.
     if wanted(CREATION) {
         checks.push(Check::new(format!("{of}: {CREATION}"), || lock().create_topics(&creation)));
     }
@@ -174,7 +174,7 @@ impl CostlyTest {
         let (done, rejected) = (responses.bursts, responses.rejected);
         let all = CLIENTS * bursts.len() * if kind.by_hand { self.nodes.running().count() } else { 1 };
         let bytes = responses.bytes >> 10;
-        self.check_limits(&measured, &format!("{done} of {all} bursts completed with {bytes} KiB, {rejected} rejected"))
+        self.check_limits(&measured, &format!("{done} of {all} bursts finished, {rejected} rejected; read {bytes} KiB"))
     }
 
     /// Restarts brokers that died during the previous check, and waits until all replicas are in sync.
@@ -222,7 +222,7 @@ impl CostlyTest {
         }
         let addresses: Vec<String> = self.nodes.running().map(|(_, it)| it.address()).collect();
         for (_, it) in self.nodes.running() {
-            // Resets the peak of the resident memory.
+            // Reset the kernel's record of peak resident memory, so that earlier checks do not count.
             std::fs::write(format!("/proc/{}/clear_refs", it.process.pid()), "5")?;
         }
         let (watch, used) = (Stopwatch::start(), self.used_by_others()?);
@@ -248,7 +248,7 @@ impl CostlyTest {
             (harm_thread.join().unwrap_or_else(|_| bail!("a client panicked")), most_kib, is_idle)
         });
         let mib = most_kib >> 10;
-        ensure!(is_idle, "the brokers are still busy {} s after all clients left; {mib} MiB", IDLE_TIMEOUT.as_secs());
+        ensure!(is_idle, "the brokers are still busy {} s after the attack and used {mib} MiB", IDLE_TIMEOUT.as_secs());
         ensure!(most_kib <= KILL_ABOVE_KIB, "a broker used {mib} MiB and was killed");
         for (id, it) in self.nodes.running() {
             let ended = it.process.wait(Duration::ZERO);
@@ -273,7 +273,8 @@ impl CostlyTest {
         Ok(process::machine_cpu()?.saturating_sub(brokers + process::cpu(std::process::id())?))
     }
 
-    /// Returns the peak of the largest broker's resident memory. Kills a broker that exceeds [`KILL_ABOVE_KIB`].
+    /// Returns the highest peak resident memory of any broker, in KiB. Kills an Ottla broker that exceeds
+    /// [`KILL_ABOVE_KIB`].
     fn resident(&self) -> u64 {
         let mut most = 0;
         for (_, it) in self.nodes.running() {
@@ -314,7 +315,10 @@ impl CostlyTest {
 
     fn check_limits(&self, measured: &Measured, remark: &str) -> Result<String> {
         let (longest, mib, kept) = (measured.longest, measured.most_kib >> 10, measured.kept_kib >> 10);
-        let mut figures = format!("honest wait {} ms, {mib} MiB, then {kept}; {remark}", longest.as_millis());
+        let mut figures = format!(
+            "honest clients waited up to {} ms; memory peaked at {mib} MiB and ended at {kept} MiB; {remark}",
+            longest.as_millis()
+        );
         let mut limit = self.limits.longest;
         if measured.others > OTHERS_SHARE {
             limit = limit.mul_f64(1.0 + LOAD_FACTOR * measured.others);
@@ -351,13 +355,13 @@ impl CostlyTest {
         self.check_limits(&measured, &format!("an idle consumer gets {each_second:.0} responses a second"))
     }
 
-    /// Runs a large consumer group beside honest clients.
+    /// Runs a large consumer group alongside honest clients.
     fn large_group(&mut self, name: &str, count: usize, subscriptions: Subscriptions) -> Result<String> {
         let group = name.replace([' ', ','], "-");
         let mut took = Duration::ZERO;
         let measured =
             self.with_honest_clients(|all| members::join(&all[0], &group, count, subscriptions).map(|it| took = it))?;
-        self.check_limits(&measured, &format!("joined in {:.1} s", took.as_secs_f64()))
+        self.check_limits(&measured, &format!("the members joined in {:.1} s", took.as_secs_f64()))
     }
 
     /// Repeats a measurement once if an honest client waited too long: the machine may have paused, but is unlikely to
@@ -373,7 +377,7 @@ impl CostlyTest {
     fn create_topics(&mut self, kind: &Kind) -> Result<String> {
         let result = self.run_kind(kind);
         let known = admin::existing_topics(&mut self.nodes.any()?, &["no-such-aaaa", "no-such-aaab", "no-such-eaaa"])?;
-        ensure!(known == 0, "topics were created, although the request has too many");
+        ensure!(known == 0, "topics were created, although the request exceeds the limit of 10,000 metadata records");
         result
     }
 
@@ -388,7 +392,7 @@ impl CostlyTest {
         self.nodes.wait_in_sync("afterwards")?;
         let resident = |(_, it): (i32, &crate::bench::contender::Running)| Ok(it.process.resident_kib()?.0 >> 10);
         let resident = self.nodes.running().map(resident).collect::<Result<Vec<u64>>>()?;
-        Ok(format!("{records} records; {resident:?} MiB are kept"))
+        Ok(format!("read back {records} records; the brokers still use {resident:?} MiB"))
     }
 
     fn no_panic(&self) -> Result<String> {

@@ -1,4 +1,4 @@
-//! Honest clients. Whatever other clients do, these get prompt responses, and no acknowledged record is lost.
+//! Well-behaved ("honest") clients. During attacks, they must get prompt responses and lose no acknowledged record.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -14,8 +14,8 @@ pub const TOPIC: &str = "honest";
 pub const KCAT_TOPIC: &str = "honest-kcat";
 pub const SECURE_TOPIC: &str = "honest-secure";
 
-/// A client that produces a record, reads it back and fetches metadata, all on one connection; every 50 rounds it
-/// reconnects.
+/// A client that works in rounds. In each, it produces a record, reads it back and fetches metadata, all on one
+/// connection. It reconnects every 50 rounds.
 #[derive(Debug, Default)]
 pub struct HonestClient {
     partition: i32,
@@ -25,7 +25,7 @@ pub struct HonestClient {
     fault: Option<String>,
 }
 
-/// A client that starts kcat again and again.
+/// A client that works in rounds. In each, it runs kcat to produce a record and again to read the whole topic.
 #[derive(Debug, Default)]
 pub struct KcatClient {
     topic: &'static str,
@@ -108,7 +108,7 @@ impl HonestClient {
         let (p50, p99, max) =
             (at(500).context("no rounds")?, at(990).context("no rounds")?, at(1000).context("no rounds")?);
         ensure!(max <= longest, "a round took {max:?} (p50 {p50:?}, p99 {p99:?})");
-        Ok(format!("{} rounds, p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}", self.rounds))
+        Ok(format!("completed {} rounds, latency p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}", self.rounds))
     }
 
     /// Verifies that every acknowledged record is still there, and that a new client can create a topic.
@@ -120,7 +120,7 @@ impl HonestClient {
         admin::create(&mut Connection::open(address)?, "afterwards", 1)?;
         let output = kcat(address, &["-L", "-J"], &[])?.ok()?;
         ensure!(output.contains("\"afterwards\""), "kcat -L does not list a new topic: {output}");
-        Ok(format!("{found} records"))
+        Ok(format!("read back {found} records"))
     }
 
     /// Reads all produced records. Returns their number.
@@ -178,6 +178,6 @@ impl KcatClient {
     pub fn verify(&self) -> Result<String> {
         ensure!(self.fault.is_none(), "{}", self.fault.as_deref().unwrap_or_default());
         ensure!(self.rounds > 0, "kcat did not get through a single round");
-        Ok(format!("{} rounds", self.rounds))
+        Ok(format!("completed {} rounds", self.rounds))
     }
 }

@@ -127,14 +127,16 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = topic.with_partitions(vec![partition.with_replicas(Some(vec![BrokerId(77)]))]);
         AlterPartitionReassignmentsRequest::default().with_topics(vec![topic])
     });
-    // This id differs from the running broker's id in every byte, so malformed copies do not unregister that broker.
+    // Use an id that differs from the running broker's in every byte, so that malformed copies do not unregister that
+    // broker.
     all(&mut found, 0..=0, |_| UnregisterBrokerRequest::default().with_broker_id(BrokerId(0x4d4d_4d4d)));
     all(&mut found, 0..=2, |_| {
         let part = describe_quorum_request::PartitionData::default();
         let topic = describe_quorum_request::TopicData::default().with_topic_name(name("__cluster_metadata"));
         DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![part])])
     });
-    // `validate_only` is set from v1 on. UpdateFeatures v0 lacks the flag, so it updates an unknown feature instead.
+    // Keep the cluster's features unchanged: set `validate_only`, or name an unknown feature in v0, which lacks the
+    // flag.
     all(&mut found, 0..=2, |v| {
         let feature = if v == 0 { "no.such.version" } else { "share.version" };
         let key = update_features_request::FeatureUpdateKey::default().with_feature(text(feature));
@@ -153,8 +155,9 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = describe_topic_partitions_request::TopicRequest::default().with_name(name(TOPIC));
         DescribeTopicPartitionsRequest::default().with_topics(vec![topic])
     });
-    // All strings except these names stay empty. A few changed bytes cannot turn an empty string into a quota key, a
-    // user or a principal, so malformed copies cannot throttle or lock out honest clients.
+    // Leave all strings in the generated requests empty, except for these names. A few changed bytes cannot turn an
+    // empty string into a quota key, a user or a principal, so malformed copies cannot throttle or lock out honest
+    // clients.
     let names = Names { topic: (TOPIC, id), group: "hostile-group", transactional_id: "hostile-producer" };
     for key in GENERATED.concat() {
         let schema = Schemas::kafka()?.of(key, "request")?;
@@ -167,7 +170,7 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
     Ok(found)
 }
 
-/// Adds a frame for each version. A version that lacks some of the fields gets a default request.
+/// Adds a frame for each version. Falls back to a default request if `make` sets a field that the version lacks.
 fn all<R: Request + Default>(
     found: &mut Vec<(String, Vec<u8>)>,
     versions: std::ops::RangeInclusive<i16>,

@@ -287,7 +287,7 @@ pub fn api_versions(address: SocketAddr) -> Result<Vec<(i16, i16, i16)>> {
     stream.read_exact(&mut response)?;
     let (head, rows) = response.split_at_checked(10).context("the ApiVersions response is too short")?;
     if head.get(..6) != Some(&[0, 0, 0, 1, 0, 0]) {
-        bail!("ApiVersions returned {head:?}");
+        bail!("the ApiVersions response has a wrong correlation id or an error code: {head:?}");
     }
     let number = |pair: &[u8]| i16::from_be_bytes(pair.try_into().unwrap_or_default());
     Ok(rows

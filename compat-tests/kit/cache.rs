@@ -1,4 +1,4 @@
-//! Folders in the cache, each made once from pinned sources and reused by later runs.
+//! A build cache: each folder is built once from pinned sources and reused by later test runs.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -17,7 +17,7 @@ pub const IDS: [i32; 3] = [3, 5, 8];
 /// Time limit for a cluster to start on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Three nodes and the brokers that run on them.
+/// Three nodes (configuration and directories) and the broker processes that run on them.
 #[derive(Debug)]
 pub struct Cluster {
     kind: Kind,
@@ -182,7 +182,7 @@ impl Cluster {
                     break;
                 }
                 broker.process().ensure_running()?;
-                ensure!(since.left_of(TIMEOUT).is_some(), "{} sees {ids:?}, not {expected:?}", broker.address());
+                ensure!(since.left_of(TIMEOUT).is_some(), "{} lists {ids:?}, not {expected:?}", broker.address());
                 crate::pause::short();
             }
         }

@@ -1,4 +1,4 @@
-//! Finds faults in the output of Kafka's `DumpLogSegments`, whose exit status does not report them.
+//! Finds faults in the output of Kafka's `DumpLogSegments`, because the tool's exit status does not report them.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -116,8 +116,8 @@ impl Jars {
             .arg(format!("-Xmx{heap_mib}m"))
             .args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.awt.headless=true"])
             .arg(format!("-Dottla.log={level}"))
-            // Disable direct encoders. With them, all threads share one buffer, and the next writer flushes it to its
-            // own stream: two tools that log at the same moment would get each other's lines.
+            // Disable log4j's direct encoders. With them, all threads share one buffer, and the next writer flushes it
+            // to its own stream: two tools that log at the same moment would get each other's lines.
             .arg("-Dlog4j2.enable.direct.encoders=false")
             .arg(format!("-Dlog4j2.configurationFile={}", self.launcher.join("log4j2.xml").display()))
             .args(["-cp", &self.classpath()])

@@ -24,6 +24,6 @@ pub fn scrape(address: &str) -> Result<String> {
     write!(stream, "GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;
-    ensure!(response.starts_with("HTTP/1.1 200 "), "{response}");
+    ensure!(response.starts_with("HTTP/1.1 200 "), "the metrics endpoint did not return status 200: {response}");
     Ok(response)
 }

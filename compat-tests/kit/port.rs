@@ -1,4 +1,4 @@
-//! Free ports, each given out once in a run.
+//! Finds free ports. No port is handed out twice in a test run.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};

@@ -227,7 +227,7 @@ fn killed_with_parent(command: &Command) -> Command {
 }
 
 /// Starts the program on a thread that lives as long as this process. `--pdeathsig` fires when the parent thread ends,
-/// and the calling thread may end while the broker that it started is still in use.
+/// and the calling thread may end while the program is still in use.
 fn spawn(command: Command) -> Result<Child> {
     type Request = (Command, Sender<io::Result<Child>>);
     static SPAWNER: OnceLock<Mutex<Sender<Request>>> = OnceLock::new();

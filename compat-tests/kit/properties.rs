@@ -40,7 +40,7 @@ pub struct Layout {
 pub struct ExtraListener {
     name: &'static str,
     protocol: &'static str,
-    /// In a cluster this is the port of the first node, or 0 for any free port.
+    /// The listener's port. In a cluster it is the port of the first node, or 0 for any free port.
     pub port: u16,
 }
 

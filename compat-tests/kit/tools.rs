@@ -30,7 +30,7 @@ impl Output {
     /// The exit status is nonzero; the error contains the whole output.
     pub fn ok(self) -> Result<String> {
         if self.status != 0 {
-            bail!("exit {}\n{}{}", self.status, self.stdout, self.stderr);
+            bail!("the program exited with status {}\n{}{}", self.status, self.stdout, self.stderr);
         }
         Ok(self.stdout)
     }

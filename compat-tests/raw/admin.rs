@@ -76,7 +76,7 @@ pub fn create_with(connection: &mut Connection, topic: &str, partitions: i32, co
     wait_served(connection, topic, partitions)
 }
 
-/// Creates a topic with one replica, which may be on any broker.
+/// Creates a topic with replication factor 1, without waiting for its leaders, which may be on any broker.
 ///
 /// # Errors
 /// The broker rejects the request.

@@ -31,7 +31,7 @@ pub fn set_quotas(connection: &mut Connection, client_id: &'static str) -> Resul
         .with_entity(vec![entity])
         .with_ops(vec![quota("producer_byte_rate"), quota("consumer_byte_rate")]);
     let response = connection.call(1, &AlterClientQuotasRequest::default().with_entries(vec![entry]))?;
-    ensure!(response.entries.iter().all(|entry| entry.error_code == 0), "{response:?}");
+    ensure!(response.entries.iter().all(|entry| entry.error_code == 0), "AlterClientQuotas failed: {response:?}");
     Ok(())
 }
 

@@ -32,8 +32,8 @@ pub struct Versions {
     pub produce: i16,
     pub commit_offsets: i16,
     pub end: i16,
-    /// True if the producer adds partitions and groups to the transaction before it writes. Otherwise the broker does
-    /// it.
+    /// True if the producer adds partitions and groups to the transaction before it writes. Otherwise the broker adds
+    /// them implicitly.
     pub adds: bool,
 }
 
@@ -217,7 +217,7 @@ impl TransactionalProducer {
         Ok(offset)
     }
 
-    /// Adds a committed offset of partition 0 to the transaction, for a group without members.
+    /// Commits an offset of partition 0 as part of the transaction, for a group without members.
     ///
     /// # Errors
     /// The broker rejects a request.

@@ -61,7 +61,7 @@ pub struct Field {
 #[derive(Clone, Debug)]
 pub enum FieldType {
     Bool,
-    /// Number of bytes, and true if signed.
+    /// An integer: its size in bytes, and whether it is signed.
     Int(usize, bool),
     Float,
     Uuid,
@@ -106,7 +106,7 @@ impl Schemas {
                 schemas.insert(schema.name.clone(), schema);
             }
         }
-        ensure!(schemas.len() > 200, "only {} schemas in {}", schemas.len(), libs.display());
+        ensure!(schemas.len() > 200, "expected over 200 schemas, but found {} in {}", schemas.len(), libs.display());
         Ok(Self(schemas))
     }
 

@@ -8,7 +8,7 @@ use super::read::{Field, FieldType};
 /// Placeholder in the strings and UUIDs of a [`Value::Repeated`] element. Each copy replaces it with its own number,
 /// written in characters that are valid in topic names.
 pub const NUMBERED: [u8; 4] = *b"####";
-/// The same placeholder for int32 fields.
+/// The equivalent of [`NUMBERED`] for int32 fields.
 pub const NUMBERED_INT: i32 = i32::from_be_bytes(*b"$$$$");
 
 /// Value of a field or a message.

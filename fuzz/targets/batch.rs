@@ -13,7 +13,7 @@ const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
 fuzz_target!(|data: &[u8]| {
-    // The first byte selects the validation rules. Checksums are corrected unless its high bit is set.
+    // The first byte selects the validation rules. Unless its high bit is set, correct the batches' checksums.
     let Some((rules_byte, data)) = data.split_first() else { return };
     let mut bytes = data.to_vec();
     if rules_byte & 0x80 == 0 {
@@ -43,7 +43,7 @@ fuzz_target!(|data: &[u8]| {
         let batch = batch.expect("an accepted batch should be complete");
         batch.check_crc().expect("an accepted batch should have a correct checksum");
         let payload = payload(&batch, LIMIT).expect("an accepted batch should decompress");
-        assert!(payload.records().all(|record| record.is_ok()), "an accepted batch has malformed records");
+        assert!(payload.records().all(|record| record.is_ok()), "an accepted batch should have only valid records");
         accepted += 1;
     }
     assert_eq!(accepted, validated.batches.len(), "the number of batches should be reported correctly");

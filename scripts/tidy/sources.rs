@@ -36,8 +36,8 @@ const EFFECTS: &[&str] = &[
     "thread_rng",
 ];
 
-/// Parts of tokio and of the standard library that only `host` may use: a task or thread that is started with them does
-/// not inherit its node's clocks and random number generator.
+/// Parts of tokio and of the standard library that only the `host` crate may use: a task or thread that is started with
+/// them does not inherit its node's clocks and random number generator.
 const HOST_ONLY: &[&str] = &[
     "tokio::runtime",
     "tokio::spawn",

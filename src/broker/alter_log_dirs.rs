@@ -2,8 +2,8 @@
 //! `ReplicaAlterLogDirsThread`, KIP-113).
 //!
 //! [`Node::alter_log_dir`] starts a move. Its task copies records into a future log until the copy has caught up. It
-//! then asks the controller to assign the new directory, and replaces the current log. `replication::alter_log_dirs`
-//! decides on the next step, and `storage` does the copying.
+//! then asks the controller to assign the new directory, and replaces the current log with the future log.
+//! `replication::alter_log_dirs` decides on the next step, and `storage` does the copying.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -230,7 +230,7 @@ impl AlterLogDirsTask {
                 permit = self.acquire_permit(&permits).await;
                 NextStep::Continue
             } else if let Some(free) = node.throttles.alter_log_dirs.free_at() {
-                // Recheck before the throttle time ends: the limit may be raised meanwhile.
+                // The copy is throttled. Cap the sleep, so that a raised rate limit is noticed soon.
                 let ms = free.min(node.backoff().at_most()).ms_since(host::clock::uptime());
                 drop(node);
                 self.sleep(Duration::from_millis(ms.max(1).unsigned_abs())).await;
@@ -341,7 +341,7 @@ impl AlterLogDirsTask {
         }
     }
 
-    /// Sends the future replica's log directory to the controller.
+    /// Asks the controller to assign the replica to the target log directory.
     async fn assign(&mut self, node: &Node) {
         self.assigned = host::clock::monotonic();
         let key = (self.partition.topic_id, self.partition.id.partition);
@@ -380,7 +380,7 @@ impl AlterLogDirsTask {
     fn failed(&self, node: &Node, error: &CopyError) -> NextStep {
         let partition = &self.partition;
         match error {
-            // Do not retry: the records stay damaged, and other moves need the permit.
+            // Cancel the move: retries would fail on the same damaged batch, and hold up other moves.
             CopyError::Rejected(AppendError::Batch(_)) => {}
             CopyError::Rejected(error) => {
                 warn!(partition = %partition.id, %error, "copying to the future replica failed; it is retried");

@@ -31,7 +31,7 @@ impl Node {
             .with_broker_epoch(self.epoch().0)
             .with_directories(directories.collect());
         match self.controllers.call(request).await.map(|response| ErrorCode::from_code(response.error_code)) {
-            // Per-partition errors, such as for a partition deleted meanwhile, are not retried.
+            // Ignore per-partition errors, such as for a partition deleted meanwhile: only a failed request is retried.
             Ok(Some(ErrorCode::None)) => {}
             failed => {
                 tracing::debug!(response = ?failed, "AssignReplicasToDirs failed and will be retried");

@@ -3,7 +3,7 @@
 //!
 //! While no client has a quota, a request costs one atomic read here.
 //!
-//! `request_percentage` is a share of the time of one thread, as in Kafka. Ottla has no request threads. It measures
+//! `request_percentage` is a share of the time of one thread, as in Kafka. Ottla has no request threads, so it measures
 //! the time for which the futures of a request are polled: decoding, handling and encoding, but not waiting for
 //! records, replicas or the controller. Sending the response is not included. The time is recorded when the request
 //! completes, so it can throttle only later responses.
@@ -109,7 +109,7 @@ impl QuotaManagers {
         self.version.load(Relaxed)
     }
 
-    /// Returns the function that decides how long a request of `size` bytes throttles its client; `None` if no client
+    /// Returns a function that computes the client's throttle time for a request of `size` bytes; `None` if no client
     /// has a quota of the relevant type, or the request is exempt. Fetch requests are throttled by
     /// [`QuotaManagers::record_fetch`] instead.
     pub fn throttle_time(self: &Arc<Self>, context: &Context, size: usize) -> Option<ThrottleTime> {

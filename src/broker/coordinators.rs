@@ -46,8 +46,8 @@ pub struct RuntimeConfig {
     /// Bytes read at a time while a partition is loaded (`offsets.load.buffer.size`,
     /// `transaction.state.log.load.buffer.size`).
     pub load_buffer: usize,
-    /// Maximum time in milliseconds that a reply waits for its records to be committed (`offsets.commit.timeout.ms` for
-    /// groups).
+    /// Maximum time in milliseconds that a reply waits for its records to be replicated (`offsets.commit.timeout.ms`
+    /// for groups).
     pub commit_timeout_ms: i64,
 }
 
@@ -178,7 +178,7 @@ async fn run<M: CoordinatorShard>(
             let _ = host::task::timeout(LOAD_RETRY, coordinator.until_resigned()).await;
         }
     }
-    // Close on a blocking thread: freeing a million offsets is slow.
+    // Close on a blocking thread: freeing a large state, such as a million committed offsets, is slow.
     let closed = host::task::blocking(move || {
         coordinator.close();
         drop(coordinator);
@@ -219,7 +219,7 @@ fn partition_of(name: &str, count: usize) -> PartitionIndex {
         false => name.encode_utf16().fold(0, add),
     };
     let count = i32::try_from(count).unwrap_or(i32::MAX).max(1);
-    // Like `Utils.abs`, which maps the smallest integer to 0.
+    // Map `i32::MIN`, whose absolute value overflows, to 0, as Kafka's `Utils.abs` does.
     PartitionIndex(hash.checked_abs().unwrap_or(0) % count)
 }
 

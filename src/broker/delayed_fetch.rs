@@ -75,7 +75,7 @@ struct DelayedPartition {
 struct NewRecords {
     bytes: u32,
     /// True if they are the first records of a segment. A response contains records from only one segment per
-    /// partition.
+    /// partition, so a fetch that already has records of the partition is then woken.
     begins_segment: bool,
 }
 
@@ -90,7 +90,8 @@ impl DelayedFetch {
     /// Starts a read of the partitions: records that are appended meanwhile wake the fetch.
     pub fn begin(&self) {
         self.missing.store(0, Ordering::Relaxed);
-        // Pairs with the fence of `DelayedFetches`: either an append sees this store, or the read sees the new records.
+        // Pairs with the fence in `DelayedFetches::each`: either an append sees the store above, or the read sees the
+        // new records.
         fence(Ordering::SeqCst);
     }
 

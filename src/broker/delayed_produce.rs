@@ -25,7 +25,7 @@ impl<P> DelayedProduce<P> {
     }
 }
 
-/// Waits until the ISR has all appends. Calls `fail` for those that fail or time out.
+/// Waits until the ISR has replicated all appends. Calls `fail` for each append that fails or times out.
 pub async fn wait_for_isr<P>(
     mut delayed: Vec<DelayedProduce<P>>,
     timeout: Duration,

@@ -149,7 +149,7 @@ pub async fn quorum(
     };
     let timeout = Duration::from_millis(settings.election.request_timeout_ms.max(1));
     let transport = Arc::new(VoterTransport::new(config.node_id, addresses, timeout));
-    // The callback for new metadata images does nothing: the broker gets the newest image from a watch channel (see
+    // Pass a no-op callback for new metadata images: the broker gets the newest image from a watch channel (see
     // `publisher`).
     Ok(Quorum::start(settings, logs.lock_of(&dir), controller, transport, |_| {}).await?.0)
 }

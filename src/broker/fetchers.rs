@@ -159,8 +159,8 @@ impl LeaderFetcher {
     fn failed(&self, node: &Node, partition: &Partition, epoch: LeaderEpoch, error: &FollowerError) {
         let key = (partition.topic_id, partition.id.partition);
         match error {
-            // Stop fetching in the stale epoch. The publisher adds the partition for its new leader, if it has not done
-            // so already.
+            // Stop fetching in the stale epoch. The metadata publisher adds the partition to the new leader's fetcher,
+            // if it has not done so already.
             FollowerError::StaleEpoch => {
                 self.fetcher.lock().remove_in_epoch(key, epoch);
             }

@@ -73,7 +73,7 @@ impl GroupCoordinators {
             }
             next
         };
-        // The view may change while a coordinator loads, so read it only when loading has finished.
+        // The view may change while a new coordinator loads, so pass a closure that reads the view after loading.
         let latest = self.cluster_view.clone();
         let first = move || vec![Event::ClusterView(latest.lock().clone()), Event::DeleteOrphanedOffsets];
         self.shards.on_metadata(node, image, first);

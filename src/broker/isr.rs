@@ -66,8 +66,8 @@ impl Node {
         match partition.on_follower_fetch(fetch, claimed) {
             Ok(Some(change)) => self.isr_changes.add(partition, change),
             Ok(None) => {}
-            // Without an epoch in the request, the leader cannot know whose metadata is stale, so it must not return
-            // UNKNOWN_LEADER_EPOCH.
+            // Without an epoch in the request, the leader cannot know whose metadata is stale, so return
+            // NOT_LEADER_OR_FOLLOWER instead of UNKNOWN_LEADER_EPOCH.
             Err(ErrorCode::UnknownLeaderEpoch) if claimed == -1 => return Err(ErrorCode::NotLeaderOrFollower),
             Err(error) => return Err(error),
         }

@@ -227,7 +227,7 @@ impl Running {
             let images = running.metadata.watch().0;
             let broker = tokio::select! {
                 biased;
-                // Abort the startup on a failure, so that a broker that cannot write is never unfenced.
+                // Abort the startup if the node fails meanwhile, so that a broker that cannot write is never unfenced.
                 reason = running.failed() => bail!(reason),
                 started = RunningBroker::start(node, bound, limits, images) => started?,
             };
@@ -263,7 +263,7 @@ impl Running {
 
     /// Serves a console on the metrics listener, at all paths other than the metrics and health checks.
     pub fn serve_console(&self, console: Arc<dyn web::Pages>) {
-        // Calls after the first are ignored.
+        // `set` fails if a console is already installed. Ignore the error and keep that console.
         let _ = self.console.set(console);
     }
 
@@ -327,7 +327,7 @@ impl Running {
                 None => std::future::pending().await,
             }
         };
-        // The branches are polled in order, to report the root cause: a failed disk or a panic also stops the quorum.
+        // Check for a failed disk or a panic first, to report the root cause: either one also stops the quorum.
         tokio::select! {
             biased;
             reason = directories::failed(&self.config, &self.logs) => reason,
@@ -420,8 +420,8 @@ impl RunningBroker {
         self.cleaner.stop().await;
         self.isr_manager.stop().await;
         self.housekeeping.stop().await;
-        // Stop the metadata publisher before the fetchers and coordinators, so that it cannot start new ones or open
-        // new logs.
+        // Stop the metadata publisher before the fetchers and coordinators, so that it cannot restart them or open new
+        // logs.
         self.publisher.stop().await;
         self.node.fetchers.stop().await;
         self.node.alter_log_dirs.stop().await;

@@ -90,7 +90,8 @@ impl BrokerLifecycle {
     }
 
     /// Completes only if a failed log directory cannot be reported to the controller in time. Returns the reason to
-    /// stop the node. The partitions in that directory then get new leaders when the broker is fenced (KIP-858).
+    /// stop the node. Stopping gets the broker fenced, so that the partitions in that directory get new leaders
+    /// (KIP-858).
     pub async fn failed(&self) -> String {
         let mut timed_out = self.report_timed_out.subscribe();
         let _ = timed_out.wait_for(|timed_out| *timed_out).await;
@@ -140,7 +141,7 @@ impl BrokerLifecycle {
         let request = BrokerHeartbeatRequest {
             want_fence: !ready,
             want_shut_down: self.stopping.load(Ordering::Acquire),
-            // Report cordoned directories only once the broker is ready, when its configuration has been applied.
+            // Report cordoned directories only once the broker is ready: by then it has applied its configuration.
             cordoned_log_dirs: report.cordoned_log_dirs.filter(|_| ready),
             ..report
         };
@@ -272,7 +273,8 @@ impl Node {
                 Ok(response) => {
                     match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
                         ErrorCode::None => break BrokerEpoch(response.broker_epoch),
-                        // Retry: the earlier incarnation will soon be fenced, or another controller will take over.
+                        // Retry: this broker's previous incarnation will soon be fenced (duplicate registration), or
+                        // another controller will take over (NOT_CONTROLLER).
                         error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
                             error.name().to_owned()
                         }

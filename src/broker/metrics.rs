@@ -144,7 +144,7 @@ impl web::Pages for NodePages {
                     let content_type = "text/plain; version=0.0.4; charset=utf-8";
                     Some(web::Page { status: StatusCode::OK, content_type, body: self.collect().await.into() })
                 }
-                // Always healthy: after a fatal error the process exits.
+                // Always report healthy: after a fatal error the process would have exited.
                 "/healthy" => Some(web::Page::text(StatusCode::OK, "healthy")),
                 "/ready" => Some(match self.sources.missing() {
                     None => web::Page::text(StatusCode::OK, "ready"),

@@ -68,7 +68,7 @@ pub struct Node {
     pub controllers: Controllers,
     /// The builder of connections to other brokers.
     pub channel: ChannelBuilder,
-    /// Registration and heartbeats.
+    /// This broker's registration with the controller, and its heartbeats.
     pub lifecycle: BrokerLifecycle,
     /// The fetch sessions (KIP-227).
     pub sessions: FetchSessions,
@@ -364,8 +364,8 @@ impl Node {
         Some((endpoint.host.clone(), endpoint.port))
     }
 
-    /// Returns the backoff for fetches from a leader after an error (`replica.fetch.backoff.ms`). Its times are
-    /// measured by [`host::clock::uptime`].
+    /// Returns the backoff for fetches from a leader after an error (`replica.fetch.backoff.ms`). Its field `now` comes
+    /// from [`host::clock::uptime`].
     pub fn backoff(&self) -> Backoff {
         let max_ms = self.config().replication.fetch_backoff_ms.into();
         Backoff { now: host::clock::uptime(), max_ms }

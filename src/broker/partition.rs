@@ -70,8 +70,9 @@ pub struct Partition {
 enum Role {
     Leader {
         leader: Mutex<Leader>,
-        /// Counts the times that this broker became leader of the partition. Re-electing the current leader bumps the
-        /// leader epoch, but does not start a new term. Within one term the log is never truncated.
+        /// Counts the times that this broker became leader of the partition. A term here is one uninterrupted period of
+        /// leadership, unrelated to Raft. Re-electing the current leader bumps the leader epoch, but does not start a
+        /// new term. Within one term the log is never truncated.
         leader_term: u64,
     },
     Follower {
@@ -122,7 +123,7 @@ impl Partition {
         }
     }
 
-    /// Returns the current log. A move to another log directory replaces it, so do not keep it across waits.
+    /// Returns the current log. Call this again after waiting: a move to another log directory replaces the log.
     pub fn log(&self) -> Arc<Log> {
         self.log.load_full()
     }
@@ -163,7 +164,7 @@ impl Partition {
         };
         self.leader_epoch.store(epoch.0, Ordering::Release);
         // Apply the effects before unlocking the role: afterwards a move to another log directory may replace the log,
-        // and the new log would miss the high watermark.
+        // and the new log would not get the updated high watermark.
         self.apply_effects(&self.log(), &effects);
         drop(role);
         // Wake DeleteRecords requests: they no longer wait for brokers that have just been removed from the replicas.
@@ -219,7 +220,7 @@ impl Partition {
         Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })
     }
 
-    /// Returns the outcome of an acks=all append up to `upto`, or `None` while replicas in the ISR still lack it.
+    /// Returns the outcome of an acks=all append up to `upto`, or `None` while replicas in the ISR lack the records.
     pub fn acknowledged(&self, upto: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
         match &*self.role.read() {
             Role::Leader { leader, leader_term: current } if *current == leader_term => {
@@ -235,7 +236,7 @@ impl Partition {
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH if the follower is not a known replica, and the errors of
     /// [`Partition::check_epoch`]. A fetch from another epoch must not count as replication progress, because the
-    /// follower may have truncated its log after sending it.
+    /// follower may have truncated its log after sending the fetch.
     pub fn on_follower_fetch(&self, fetch: FollowerFetch, claimed: i32) -> Result<Option<IsrChange>, ErrorCode> {
         let decide = |leader: &mut Leader, now| {
             self.check_epoch(claimed)?;

@@ -1,8 +1,8 @@
 //! Applies new metadata to this broker: opens and deletes logs, changes roles and configurations, and publishes the
 //! image to the request handlers (`BrokerMetadataPublisher`).
 //!
-//! The metadata loader only provides its newest image. A task of the broker applies it and skips images that have been
-//! replaced meanwhile, so a slow disk never delays the controllers. The result must therefore not depend on which
+//! The metadata loader provides only its newest image, and does not wait for the broker to apply it. A broker with a
+//! slow disk thus skips images instead of delaying the controllers. The result must therefore not depend on which
 //! images were skipped.
 
 mod configs;
@@ -86,12 +86,12 @@ impl Node {
         if delta.client_quotas {
             self.quotas.update(&image);
         }
-        // Deletions first: a topic may have been created again under the same name.
+        // Delete logs before creating new ones: a topic may have been created again under the same name.
         self.delete_logs(&before.image, &image, &delta);
         self.prepare_min_isr(&image, &delta, has_new_defaults);
         let followers = self.apply_topics(&image, delta.topics.clone(), &self.partitions.take_unopened());
         self.apply_configs(&image, &delta, has_new_defaults);
-        // Published after the logs are open, so that no handler finds a topic without its log.
+        // Publish the image only after the logs are open, so that no handler finds a topic without its log.
         self.publish(Published { image: Image::clone(&image), offset });
         if let Some(node) = self.me() {
             // Start fetching only now, because fetchers look up the leaders' addresses in the published image.
@@ -100,7 +100,7 @@ impl Node {
         self.alter_log_dirs.metadata_watchers.wake();
         if !delta.brokers.is_empty() {
             // A broker in controlled shutdown waits until all other brokers have seen its leaderships move. Heartbeats
-            // report the published offset, so send one right away.
+            // report the published offset, so send a heartbeat right away.
             self.lifecycle.wake();
         }
         self.remove_stopped_replicas(&before.image, &image, &delta);

@@ -134,7 +134,7 @@ impl Node {
             }
         }
         let read = || {
-            // The fetch is parked before this read, so that no append is missed.
+            // Read only after parking the fetch on its partitions (above), so that no append goes unnoticed.
             delayed.begin();
             let result = self.read(requested, params, Some(&delayed));
             if result.is_enough(params) {
@@ -211,7 +211,7 @@ impl Node {
 struct ReadContext<'a> {
     params: &'a FetchParams,
     selector: Option<&'a ReplicaSelector<'a>>,
-    /// The fetch if it is parked, and the partition's position in that fetch.
+    /// The fetch if it is parked (waiting for records), and the partition's position in that fetch.
     delayed: Option<(&'a DelayedFetch, usize)>,
 }
 
@@ -260,7 +260,7 @@ fn read_partition(
     };
     if let Some(preferred) = selector.and_then(|selector| selector.select(node.id(), partition, requested.fetch_offset))
     {
-        // A consumer that is redirected to a closer replica gets no records here.
+        // Redirect the consumer to the closer replica, and return no records.
         return Ok(fetch::Partition { preferred_read_replica: preferred, aborted: None, ..data });
     }
     data.diverging = diverging(partition, requested)?;

@@ -51,7 +51,8 @@ impl Node {
             .then(|| Arc::new(ClientRack { rack: rack.to_owned(), listener: context.session().listener.clone() }))
     }
 
-    /// Makes the selector for a consumer: candidates are the unfenced brokers with an endpoint for its listener.
+    /// Makes the selector for a consumer: candidates are the unfenced brokers with an endpoint for the listener that
+    /// the consumer uses.
     pub fn replica_selector<'a>(&self, client_rack: &'a ClientRack) -> ReplicaSelector<'a> {
         let published = self.published();
         let reachable = published.image.brokers.iter().filter(|(_, broker)| {

@@ -107,8 +107,8 @@ impl Pair {
             log_dirs: node(&follower).logs.online_ids(),
             previous_epoch: BrokerEpoch(-1),
         };
-        // The follower runs a controller of its own. Wait until that controller has registered: afterwards, only the
-        // test changes the follower's metadata.
+        // The follower runs a controller of its own. Wait until that controller has registered itself, so that from
+        // here on only the test changes the follower's metadata.
         node(&follower).controllers.until_applied(|image| !image.controllers.is_empty()).await;
         let request = node(&follower).registration_request(leader.cluster_id(), registration);
         let registered = node(&leader).controllers.call(request).await.unwrap();
@@ -129,7 +129,7 @@ impl Pair {
         let event = Event::CreateTopics(CreateTopics { topics: vec![new], validate_only: false, seed: 1 });
         match decide(&pair.leader, event).await {
             Reply::CreateTopics(Ok(results)) => results.into_iter().for_each(|it| drop(it.result.unwrap())),
-            other => panic!("{other:?}"),
+            other => panic!("unexpected reply from the controller: {other:?}"),
         }
         assert_eq!(pair.isr(), [1, 2]);
         pair
@@ -148,7 +148,7 @@ impl Pair {
         });
         match decide(&self.leader, event).await {
             Reply::BrokerHeartbeat(status) => assert!(!status.unwrap().fenced),
-            other => panic!("{other:?}"),
+            other => panic!("unexpected reply from the controller: {other:?}"),
         }
     }
 
@@ -230,7 +230,7 @@ async fn a_follower_that_stops_fetching_leaves_the_isr_and_rejoins() {
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
     node(&pair.follower).fetchers.stop().await;
-    // The produce request is acknowledged only once the follower has left the ISR.
+    // Use a long timeout: this request is acknowledged only once the follower has left the ISR.
     assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 1));
     assert_eq!(pair.replica(&pair.follower).log().end_offset(), Offset(1));
     until("the ISR has shrunk in the metadata", || pair.isr() == [1]).await;

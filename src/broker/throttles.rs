@@ -39,7 +39,7 @@ impl Throttles {
     }
 }
 
-/// A byte rate with a limit. Its clock is [`host::clock::uptime`].
+/// A byte rate with a limit. Time is measured with [`host::clock::uptime`].
 pub struct Rate(Mutex<Throttle>);
 
 impl Rate {

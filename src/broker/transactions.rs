@@ -20,8 +20,8 @@ use crate::coordinators::{Coordinators, PendingReply, Runtime, RuntimeConfig};
 use crate::node::Node;
 
 /// Maximum time in milliseconds that a reply waits for the coordinator's write to `__transaction_state` to be
-/// replicated: half the clients' default request
-/// timeout. Kafka waits for the transaction timeout, by which time the client has given up.
+/// replicated. This is half the clients' default request timeout. Kafka waits for the transaction timeout, by which
+/// time the client has given up.
 const COMMIT_TIMEOUT_MS: i64 = 15_000;
 
 /// The transaction coordinators of this broker.
@@ -50,7 +50,7 @@ impl TransactionCoordinators {
     pub fn on_metadata(&self, node: &Node, image: &Image) {
         let now = settings(&node.config(), image);
         let has_changed = std::mem::replace(&mut *self.settings.lock(), now.clone()) != now;
-        // The settings may change while a coordinator loads, so read them only once it has finished loading.
+        // The settings may change while a coordinator loads, so pass a callback that reads them after loading.
         let latest = self.settings.clone();
         self.shards.on_metadata(node, image, move || vec![Event::Settings(latest.lock().clone())]);
         if has_changed {
@@ -77,7 +77,7 @@ impl TransactionCoordinators {
 
 impl Node {
     /// Sends a request to the coordinator of a transactional id. Requests are processed in the order of the calls; their
-    /// replies may have to wait.
+    /// replies may have to wait until a write to `__transaction_state` is replicated.
     pub fn send_to_transaction(&self, id: &str, request: Request) -> PendingTransactionReply {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);

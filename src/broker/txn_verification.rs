@@ -58,8 +58,9 @@ impl Node {
                 Ok(errors) => errors.get(&unverified.0.id).copied(),
             };
             match error {
-                // Get a new verification guard: the previous transaction's marker may have invalidated the old guard
-                // meanwhile. The marker cannot belong to this transaction, which has a newer epoch.
+                // Call `start` again for a new verification guard: the previous transaction's marker may have
+                // invalidated the first guard meanwhile. This is safe: a marker of the current transaction would have
+                // bumped the producer epoch, so the append would be rejected.
                 None if adds_partitions => *result = start(unverified),
                 None => {}
                 Some(ErrorCode::ProducerFenced) => *result = Err(ErrorCode::InvalidProducerEpoch),

@@ -53,7 +53,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     serve::run(config, || announce(id))
 }
 
-/// Prints the lines of Kafka's log that Testcontainers and scripts wait for, whatever the log level is.
+/// Prints Kafka's startup messages regardless of the log level, because Testcontainers and scripts wait for them.
 #[allow(clippy::print_stdout, reason = "the startup message")]
 fn announce(id: NodeId) {
     println!("[BrokerLifecycleManager id={id}] Transitioning from RECOVERY to RUNNING");

@@ -1,5 +1,5 @@
-//! The JAAS file that `KAFKA_OPTS` names for Apache Kafka (`JaasContext.loadServerContext`). Its login modules apply to
-//! the listeners that have no `sasl.jaas.config` of their own.
+//! Reads the JAAS file named in `KAFKA_OPTS`, as Apache Kafka does (`JaasContext.loadServerContext`). The file's login
+//! modules apply to the listeners that have no `sasl.jaas.config` of their own.
 
 use anyhow::{Context, anyhow};
 use config::Settings;

@@ -41,6 +41,6 @@ fn print(text: &str) {
 
 /// Appends a line to the output of a command.
 fn line(out: &mut String, text: std::fmt::Arguments<'_>) {
-    // Writing to a string cannot fail.
+    // Ignore the result: writing to a string cannot fail.
     let _ = writeln!(out, "{text}");
 }

@@ -40,7 +40,7 @@ impl From<anyhow::Error> for Failure {
 fn main() -> ExitCode {
     tools::complete(Args::command);
     let args = Args::try_parse().unwrap_or_else(|error| {
-        // With `--json`, usage errors are printed as JSON too.
+        // With `--json`, print the usage error as JSON. Parsing failed, so look for the flag in the raw arguments.
         if error.use_stderr() && std::env::args().any(|argument| argument == "--json") {
             tools::print_usage_error(&error.to_string());
             std::process::exit(INVALID_USAGE.into());

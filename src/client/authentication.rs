@@ -92,7 +92,7 @@ impl Login {
         Ok((lifetime_ms > 0).then(|| since.plus_ms(lifetime_ms / 100 * REAUTHENTICATION_PERCENT)))
     }
 
-    /// Starts a SASL exchange, and returns it along with the first token to send.
+    /// Starts a SASL exchange, and returns it along with the first SASL message to send.
     async fn start(&self, host: &str) -> io::Result<(Exchange, Vec<u8>)> {
         let (mechanism, user, password) = match self {
             Self::Password { mechanism, user, password } => (*mechanism, user.clone(), password.clone()),

@@ -12,8 +12,8 @@ use telemetry::ChannelMetrics;
 use crate::ChannelBuilder;
 use crate::channel::{ReadHalf, WriteHalf};
 
-/// The most that is reserved for a response up front, whatever its length prefix says. The buffer grows as bytes
-/// arrive.
+/// The maximum number of bytes reserved for a response up front, whatever its length prefix says. The buffer grows as
+/// bytes arrive.
 const INITIAL_BUFFER: usize = 64 << 10;
 /// Length prefix of each response, in bytes.
 const PREFIX: usize = 4;
@@ -51,8 +51,8 @@ pub async fn connect(
     Ok((requests, responses))
 }
 
-/// Like [`connect`], but also returns when to re-authenticate or replace the connection; `None` if the session
-/// never expires (KIP-368).
+/// Like [`connect`], but also returns the time at which to re-authenticate or replace the connection; `None` if the
+/// session never expires (KIP-368).
 ///
 /// # Errors
 /// The same as for [`connect`].

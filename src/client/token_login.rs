@@ -58,7 +58,8 @@ impl TokenLogin {
         if let Some((token, _)) = self.cached() {
             return Ok(token);
         }
-        // Refresh in a separate task: it continues if the caller times out, so the next attempt finds the token.
+        // Refresh in a separate task: the task continues even if the caller times out, so the next attempt finds the
+        // token.
         host::task::spawn(Arc::clone(self).refresh(guard)).await.map_err(io::Error::other)?
     }
 
@@ -140,7 +141,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_endpoint_delays_no_connection_while_the_token_is_valid() {
-        // This endpoint never responds.
+        // Listen but never accept, so that the token refresh hangs.
         let endpoint = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/token", endpoint.local_addr().unwrap());
         let request = TokenRequest { authorization: "Basic YTpi".to_owned(), body: String::new() };

@@ -72,8 +72,8 @@ fn on_all_interfaces(advertised: &str) -> String {
     advertised.split(',').map(listener).collect::<Vec<_>>().join(",")
 }
 
-/// Replaces a ZooKeeper in the same container with a single-voter quorum. Test libraries configure such a ZooKeeper for
-/// older images.
+/// If `zookeeper.connect` points to this container, replaces it with the settings for a single-voter quorum. Test
+/// libraries configure a local ZooKeeper for older Kafka images.
 fn replace_zookeeper(settings: &mut Settings) -> Result<(), ConfigError> {
     let address = settings.remove("zookeeper.connect").unwrap_or_default();
     if !["localhost", "127.0.0.1"].contains(&address.split(':').next().unwrap_or_default()) {

@@ -1,5 +1,5 @@
-//! The sources of a broker's settings and their precedence (KIP-226, `DynamicBrokerConfig`): dynamic configs of the
-//! broker, dynamic defaults of all brokers, `server.properties`, defaults.
+//! The sources of a broker's settings from highest to lowest precedence (KIP-226, `DynamicBrokerConfig`): dynamic
+//! configs of the broker, dynamic defaults of all brokers, `server.properties`, defaults.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,7 +35,8 @@ impl Layers {
     }
 
     /// Merges the layers. With `clamped`, dynamic values of `group.*.assignment.interval.ms` are clamped to their
-    /// bounds, as on a running broker. Without it, validation rejects values outside of the bounds.
+    /// bounds, as on a running broker. Otherwise they are left unchanged, so that validation can reject those that are
+    /// out of bounds.
     pub(crate) fn effective(&self, clamped: bool) -> Settings {
         let mut all = (*self.file).clone();
         overlay(&mut all, &self.cluster);

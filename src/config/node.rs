@@ -65,8 +65,8 @@ pub struct NodeConfig {
     /// `ottla.metrics.naming`: the metric naming scheme.
     pub metrics_naming: Option<String>,
     /// `max.decompressed.message.bytes`, the size limit of a decompressed record. Apache Kafka 4.3.2 and later have
-    /// this key. The `table` module follows 4.3.1, so the key is not declared there. In Ottla it is static and applies
-    /// to all topics.
+    /// this key. The `table` module follows 4.3.1, so the key is not declared there. In Ottla the limit is static and
+    /// applies to all topics.
     pub max_decompressed_message_bytes: i32,
     /// `max.connections.per.ip.overrides`.
     pub max_connections_per_ip_overrides: BTreeMap<String, i32>,
@@ -256,8 +256,8 @@ struct Dynamic<'a> {
     per_broker: bool,
 }
 
-/// Adds `configs` to `layers`, except those that make the configuration invalid. These are found by bisection, and
-/// returned.
+/// Adds `configs` to `layers`, except those that make the configuration invalid. Returns the rejected configs, which it
+/// finds by bisection.
 fn add_consistent<'a>(layers: &mut Layers, configs: &[Dynamic<'a>]) -> Vec<Dynamic<'a>> {
     let mut proposed = layers.clone();
     for config in configs {

@@ -13,8 +13,8 @@ pub fn single_node() -> Settings {
     ])
 }
 
-/// Returns the settings of a container without configuration, those of the image `apache/kafka`: listeners on all
-/// interfaces, advertised as `localhost`, and data in `/tmp/kraft-combined-logs`.
+/// Returns the settings for a container that is given no configuration. They match the image `apache/kafka`: listeners
+/// on all interfaces, advertised as `localhost`, and data in `/tmp/kraft-combined-logs`.
 pub fn container() -> Settings {
     of_one_node([
         ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093"),

@@ -62,7 +62,7 @@ fn unescape(text: &str) -> Result<String, ConfigError> {
     if !text.contains('\\') {
         return Ok(text.to_owned());
     }
-    // Collect UTF-16 code units, because `\u` escapes the two halves of a surrogate pair separately.
+    // Collect UTF-16 code units, because a surrogate pair is written as two separate `\u` escapes.
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut chars = text.chars();
     while let Some(c) = chars.next() {

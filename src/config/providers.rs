@@ -38,7 +38,7 @@ enum Provider {
 /// Replaces the variables in all values.
 ///
 /// # Errors
-/// [`ConfigError::Rule`] with the key whose provider or value is missing.
+/// [`ConfigError::Rule`] if a provider declaration is invalid or a variable cannot be resolved.
 pub fn resolve_providers(settings: &mut Settings, environment: &dyn Environment) -> Result<(), ConfigError> {
     let providers = providers(settings)?;
     for (key, value) in settings.iter_mut().filter(|(key, _)| !key.starts_with(PROVIDERS)) {

@@ -1,5 +1,5 @@
-//! The broker keys that are the defaults of topic and group keys (`ServerTopicConfigSynonyms`), and listener-prefixed
-//! keys.
+//! Config synonyms: broker keys that supply the defaults for topic and group keys (`ServerTopicConfigSynonyms`), and
+//! listener-prefixed keys.
 
 use crate::{Key, Scope, key};
 
@@ -39,7 +39,7 @@ static TOPIC: &[(&str, &[(&str, i64)])] = &[
     ("local.retention.bytes", &[("log.local.retention.bytes", 1)]),
 ];
 
-/// Group keys with the broker key that is their default (`GroupConfig.ALL_GROUP_CONFIG_SYNONYMS`).
+/// Each group key with the broker key that supplies its default (`GroupConfig.ALL_GROUP_CONFIG_SYNONYMS`).
 static GROUP: &[(&str, &str)] = &[
     ("consumer.session.timeout.ms", "group.consumer.session.timeout.ms"),
     ("consumer.heartbeat.interval.ms", "group.consumer.heartbeat.interval.ms"),
@@ -64,13 +64,13 @@ static FAMILIES: &[&[&str]] = &[
     &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
 ];
 
-/// Returns the broker keys that are the default of a topic key, by priority, each with the factor that converts its
+/// Returns the broker keys that supply the default for a topic key, by priority, each with the factor that converts its
 /// unit to the topic key's.
 pub fn topic_synonyms(topic_key: &str) -> &'static [(&'static str, i64)] {
     TOPIC.iter().find(|(name, _)| *name == topic_key).map_or(&[], |(_, synonyms)| synonyms)
 }
 
-/// Returns the broker key that is the default of a group key.
+/// Returns the broker key that supplies the default for a group key.
 pub fn group_synonym(group_key: &str) -> Option<&'static str> {
     GROUP.iter().find(|(name, _)| *name == group_key).map(|(_, synonym)| *synonym)
 }

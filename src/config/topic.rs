@@ -1,4 +1,5 @@
-//! The typed configuration of a topic (`LogConfig`): its overrides, else the broker's values, else the defaults.
+//! The typed configuration of a topic (`LogConfig`): topic overrides take precedence over the broker's values, which
+//! take precedence over the defaults.
 
 use std::ops::Deref;
 

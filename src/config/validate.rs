@@ -15,7 +15,7 @@ pub use topic::{validate_topic_config, validate_topic_configs};
 use crate::layers::Settings;
 use crate::{AlterConfigError, ConfigError, Scope, key};
 
-/// Validates the name of a resource. Only the broker resource may have an empty one.
+/// Validates the name of a resource. Only a broker resource may have an empty name.
 ///
 /// # Errors
 /// `INVALID_REQUEST` with the message of `ControllerConfigurationValidator`.

@@ -58,8 +58,8 @@ impl Key {
             ConfigType::Boolean if trimmed.eq_ignore_ascii_case("true") => Ok(Value::Bool(true)),
             ConfigType::Boolean if trimmed.eq_ignore_ascii_case("false") => Ok(Value::Bool(false)),
             ConfigType::Boolean => Err(ConfigError::invalid(name, text, "Expected value to be either true or false")),
-            // Java would load the class. Here any non-empty name is accepted; rejecting an unsupported class is up to
-            // the code that uses the key.
+            // Apache Kafka would try to load the class. Here any non-empty name is accepted; rejecting an unsupported
+            // class is up to the code that uses the key.
             ConfigType::Class if trimmed.is_empty() => {
                 Err(ConfigError::invalid(name, text, format!("Class {text} could not be found.")))
             }

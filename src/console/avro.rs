@@ -1,5 +1,5 @@
-//! Decodes Avro values to JSON, using a schema from the registry. Hand-written because an Avro library would add twenty
-//! crates to the broker. Logical types, such as decimals, are shown as their underlying type.
+//! Decodes Avro values to JSON, using a schema from the schema registry. Hand-written because an Avro library would add
+//! twenty crates to the broker. Logical types, such as decimals, are shown as their underlying type.
 //!
 //! See the [specification](https://avro.apache.org/docs/1.12.0/specification/).
 
@@ -34,7 +34,8 @@ impl Schema {
         Ok(Self { root, named })
     }
 
-    /// Decodes a value. Returns `None` if the bytes do not fit the schema.
+    /// Decodes a value. Returns `None` if the bytes do not match the schema, or the value is too large or too deeply
+    /// nested.
     pub fn decode(&self, bytes: &[u8]) -> Option<Value> {
         let mut reader = Reader { schema: self, bytes, left: MAX_DECODED_BYTES };
         let value = reader.value(&self.root, "", 0)?;

@@ -16,8 +16,8 @@ const SHOWN: [(&str, &str); 3] = [
 ];
 
 pub async fn page(request: &Request, mut cluster: Cluster, clients: Option<&Clients>) -> Result<Markup, Failure> {
-    // Called only as an authorization check. The page shows the clients of all users, so it requires Describe on the
-    // cluster, which ListPartitionReassignments also requires.
+    // The page shows the clients of all users, so it requires Describe on the cluster. Check that permission by sending
+    // ListPartitionReassignments, which requires it too, and discard the result.
     queries::reassignments(&mut cluster).await?;
     let clients = clients.map(|clients| clients()).unwrap_or_default();
     if let Some(id) = request.parameter("id") {

@@ -124,12 +124,13 @@ impl Console {
             let message = "open this console by its IP address, or as localhost";
             return Some(Page::text(StatusCode::FORBIDDEN, message));
         }
-        // Waiting requests occupy HTTP connections that health checks need, so the wait is limited.
+        // Limit the wait for a rendering slot: waiting requests occupy HTTP connections that health checks need.
         let Ok(Ok(_slot)) = host::task::timeout(MAX_WAIT, self.pages.acquire()).await else {
             return Some(Page::text(StatusCode::SERVICE_UNAVAILABLE, "too many pages are loading: try again later"));
         };
         let page = match self.connect(request.credentials.as_ref()).await {
-            // Render as CPU-bound work, so that other tasks are not blocked: a search decompresses many records.
+            // Render as CPU-bound work, so that other tasks are not blocked: a record search may decompress many
+            // batches.
             Ok(cluster) => host::task::cpu_bound(self.make(request, cluster)).await?,
             Err(error) => Err(error.into()),
         };

@@ -11,8 +11,8 @@ const MAX_DEPTH: usize = 32;
 /// bytes are not a valid message.
 pub fn decode(bytes: &[u8]) -> Option<Value> {
     let mut reader = Reader(bytes);
-    // Skip the message indexes, all zigzag varints: a count, then one index per nesting level. A count of 0 means the
-    // first message type in the schema.
+    // Skip the message indexes, which locate the message type in the schema. They are zigzag varints: a count, then one
+    // index per nesting level. A count of 0 means the first message type in the schema.
     let levels = reader.varint()? >> 1;
     for _ in 0..levels {
         reader.varint()?;

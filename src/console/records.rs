@@ -12,7 +12,7 @@ use crate::schemas::SchemaRegistry;
 use crate::values::{self, Schemas};
 use crate::{Failure, required};
 
-/// The number of records on a page.
+/// The maximum number of records on a page.
 const LIMIT: usize = 50;
 /// The maximum number of bytes kept per key or value in the record list.
 const READ_BYTES: usize = 4 << 10;

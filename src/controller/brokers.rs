@@ -205,8 +205,8 @@ enum BrokerState {
 }
 
 impl BrokerState {
-    /// Returns the broker's current state. Controlled shutdowns are soft state: a new active controller treats the
-    /// broker as `Unfenced` until it asks to shut down again.
+    /// Returns the broker's current state. The progress of a controlled shutdown is kept only in memory: a new active
+    /// controller treats the broker as `Unfenced` until it asks to shut down again.
     fn of(broker: &RegisterBrokerRecord, session: &BrokerSession) -> Self {
         match (broker.fenced, session.controlled_shutdown_offset) {
             (true, _) => Self::Fenced,

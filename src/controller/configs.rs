@@ -22,7 +22,8 @@ use crate::{
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
 const LONGEST_VALUE: usize = i16::MAX as usize;
-/// The maximum total size of the resource names in the records of one request. Each record repeats the name.
+/// The maximum total size of the resource names in the records of one request. There is one record per changed key, and
+/// each repeats the name of its resource.
 const MAX_NAME_BYTES: usize = 8 << 20;
 
 impl Controller {
@@ -216,7 +217,7 @@ fn apply_operation(
         let mut present: BTreeSet<&str> = parts.iter().copied().collect();
         parts.extend(value.split(',').filter(|part| present.insert(*part)));
     } else {
-        // Each item of `value` removes one occurrence.
+        // Count the items of `value`: each removes only one occurrence from the old list.
         let mut to_remove: BTreeMap<&str, usize> = BTreeMap::new();
         value.split(',').for_each(|part| *to_remove.entry(part).or_default() += 1);
         parts.retain(|part| match to_remove.get_mut(*part) {

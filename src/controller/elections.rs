@@ -60,7 +60,7 @@ impl Controller {
             let result = found.and_then(|(topic, partition)| {
                 let record = elect(image, &defaults, topic, (index, partition), request.kind)?;
                 if records.len() >= MAX_RECORDS {
-                    return Err(ApiError::code(ErrorCode::UnknownServerError)); // Kafka also limits the records.
+                    return Err(ApiError::code(ErrorCode::UnknownServerError)); // Too many metadata records.
                 }
                 records.push(Record::from(record));
                 Ok(())

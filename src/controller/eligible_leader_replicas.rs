@@ -28,7 +28,7 @@ impl Controller {
             if change.resource_type == ResourceType::TOPIC.0 {
                 match after.topic(&change.resource_name) {
                     Some(topic) => all.extend(outdated_in_topic(&after, topic, &defaults)),
-                    // This request creates the topic, so it is not in the image yet and has no ELR to keep.
+                    // The topic is being created and is not in the image yet. It has no ELR to keep, so clear all.
                     None => all.push(clear(&change.resource_name)),
                 }
             } else if after.topics().all(|topic| kept(&after, topic, &defaults).next().is_none()) {

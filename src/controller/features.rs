@@ -88,7 +88,7 @@ impl Controller {
             KRAFT_VERSION if level != current => {
                 return reject("Can't downgrade the version of this feature.".to_owned());
             }
-            // Write a no-op record, so that the response has a commit to wait for.
+            // The level is unchanged. Write a no-op record anyway, so that the response waits for a quorum commit.
             KRAFT_VERSION if update.kind == UpgradeType::Upgrade => return Ok(Some(NoOpRecord::default().into())),
             KRAFT_VERSION => return Ok(None),
             name if Feature::named(name).is_none() => return reject(format!("Feature {name} not found.")),

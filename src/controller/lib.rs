@@ -9,8 +9,8 @@
 //!
 //! 1. When the node becomes the active controller, create a [`Controller`] and a `machine::Shard` over the committed
 //!    image. Heartbeats and sessions are soft state and must not survive a change of the active controller.
-//! 2. Submit [`Event::Bootstrap`] first. It writes the records of a new cluster, or aborts a transaction that an
-//!    earlier controller left open.
+//! 2. Submit [`Event::Bootstrap`] first. It writes the records of a new cluster, or aborts a metadata transaction that
+//!    an earlier controller left open.
 //! 3. Submit [`Event::Tick`] at once, and again after the `next_tick_ms` of [`Reply::Tick`]. Put ticks and heartbeats
 //!    in one queue, so that broker sessions do not age while heartbeats cannot be processed.
 //! 4. Submit [`Event::BrokerUnreachable`] while this node's own connections to a broker show that the broker's process
@@ -110,7 +110,7 @@ pub struct Request {
     pub event: Event,
 }
 
-/// Identifies a request until its reply is sent. The caller chooses the numbers.
+/// Identifies a request until its reply is sent. The caller chooses the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Token(pub u64);
 

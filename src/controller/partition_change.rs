@@ -200,7 +200,7 @@ impl<'a> PartitionChange<'a> {
             BrokerChange::Added(id) if id == broker => true,
             _ => self.image.is_active(broker),
         };
-        // A replica in a failed directory may lead if this change moves it to an online directory.
+        // Also accept a replica in a failed directory if this change moves it to an online directory.
         let is_moved = |(id, directory)| id == broker && self.image.has_online_dir(broker, directory);
         alive && (is_replica_online(self.image, self.partition, broker) || self.moved.is_some_and(is_moved))
     }

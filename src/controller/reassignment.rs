@@ -168,7 +168,8 @@ pub(crate) fn completed(
     // for it to catch up (Kafka waits forever).
     let adding = without(adding, removing);
     let all_new_in_sync = adding.iter().all(|id| isr.contains(id));
-    // If the replication factor decreases, all remaining replicas must be in sync, or the ISR would shrink needlessly.
+    // If the replication factor decreases, wait until all remaining replicas are in sync. Completing earlier would
+    // shrink the ISR needlessly.
     let keeps_isr = adding.len() >= removing.len() || replicas.iter().all(|id| isr.contains(id));
     (!left_empty && all_new_in_sync && keeps_isr).then_some((replicas, isr))
 }

@@ -34,8 +34,8 @@ pub(crate) struct BrokerSessions {
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerSession {
     pub(crate) epoch: BrokerEpoch,
-    /// The time of the last heartbeat, or the start of the session if this controller found the broker unfenced in the
-    /// image. `None` for a broker that has only registered.
+    /// The time of the last heartbeat. Before the first one, the time at which this controller found the broker
+    /// unfenced in the metadata. `None` for a broker that has only registered.
     last_contact: Option<Elapsed>,
     /// True if the broker has sent a heartbeat to this active controller.
     has_sent_heartbeat: bool,

@@ -31,8 +31,8 @@ const EVIDENCE_WINDOW_MS: i64 = 2_000;
 /// process ended.
 const LATE_HEARTBEAT_MS: i64 = 500;
 
-/// Evidence from this node's connections that a broker's process has ended. Submit it repeatedly for as long as the
-/// broker stays unreachable.
+/// Evidence from this node's connections that a broker's process has ended. Submit it to the controller repeatedly for
+/// as long as the broker stays unreachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerUnreachable {
     /// The broker.

@@ -1,5 +1,5 @@
 //! The channel to the active controller (`NodeToControllerChannelManager`, `ForwardingManager`). If this node is the
-//! active controller, a request is a function call. Otherwise it goes to that controller's listener.
+//! active controller, a request is a function call. Otherwise it is sent to the active controller's listener.
 //!
 //! - [`Controllers::call`] sends a request that originates on this node.
 //! - [`Controllers::forward`] forwards a client's request in an Envelope (KIP-590) and returns the controller's
@@ -47,7 +47,8 @@ pub struct Controllers {
     node_id: NodeId,
     status: watch::Receiver<Status>,
     images: watch::Receiver<AppliedImage>,
-    /// End offset of the metadata that this node's broker has published: the offset after the last record.
+    /// End offset of the metadata that this node's broker has published (made visible to clients): the offset after the
+    /// last record.
     published: watch::Sender<Offset>,
     pool: Pool,
     /// Each forwarded request holds a permit. Requests beyond `MAX_FORWARDED` wait for one.

@@ -70,8 +70,8 @@ async fn tick_while_active(quorum: &Quorum) {
     }
 }
 
-/// Sends ticks through the same queue as heartbeats, so that no session times out while heartbeats cannot get through.
-/// Returns once the quorum has failed or shut down.
+/// Sends the ticks on which the controller expires broker sessions. Ticks and broker heartbeats share the controller's
+/// event queue, so no session times out while that queue is stalled. Returns once the quorum has failed or shut down.
 async fn send_ticks(quorum: &Quorum) {
     loop {
         let pause = match quorum.submit(Event::Tick).await {

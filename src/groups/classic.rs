@@ -1,7 +1,8 @@
 //! Classic groups, whose leader computes the assignment (`ClassicGroup`).
 //!
-//! A group with members or pending members is a [`ClassicGroup`]: soft state, which is kept only in memory and holds
-//! more than the record of the group's last generation does. Any other classic group exists only as its record.
+//! A group with members or pending members is a [`ClassicGroup`]: soft state, which is kept only in memory. It holds
+//! more than the group's metadata record in `__consumer_offsets`, which describes only the last generation. Any other
+//! classic group exists only as that record.
 //!
 //! States and transitions:
 //!

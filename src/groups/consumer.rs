@@ -4,9 +4,9 @@
 //! topic bumps the group epoch. For a new group epoch a target assignment is computed. Each member then reconciles
 //! towards its target in steps: it revokes partitions before they are assigned to other members.
 //!
-//! A heartbeat runs through these modules: `session` opens a `Draft` of the group, `heartbeat` updates the member,
-//! `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` takes the member's next
-//! step, and `session` writes the draft's records.
+//! A heartbeat runs through these modules: `session` opens a `Draft` (a working copy of the group), `heartbeat` updates
+//! the member, `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` takes the
+//! member's next step, and `session` writes the draft's records.
 
 pub mod assignor;
 mod check;

@@ -32,7 +32,7 @@ pub enum Event {
     /// Deletes the offsets of topics whose [`Event::TopicsDeleted`] had no effect because the coordinator was loading
     /// or could not write. Sent once after the partition is loaded.
     DeleteOrphanedOffsets,
-    /// Deletes expired and orphaned offsets, and groups that are left empty. Sent every
+    /// Deletes expired offsets, offsets of deleted topics, and groups that are left empty. Sent every
     /// `offsets.retention.check.interval.ms`.
     Expire,
 }

@@ -1,7 +1,7 @@
 //! The history of each group: why it rebalanced, in plain words (KIP-800 and the log lines of `GroupMetadataManager`).
 //!
-//! The history is soft state and is lost when the coordinator moves. Its size is bounded, whatever clients send: by
-//! [`MAX_EVENTS`] per group, [`MAX_TEXT`] per string, and [`MAX_BYTES`] for all groups together.
+//! The history is kept only in memory and is lost when the coordinator moves. Its size is bounded, whatever clients
+//! send: by [`MAX_EVENTS`] per group, [`MAX_TEXT`] per string, and [`MAX_BYTES`] for all groups together.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -82,7 +82,8 @@ impl Histories {
         }
     }
 
-    /// Removes the events of the last decision, because the log rejected that decision's records.
+    /// Removes the events of the latest [`Decision`]. Called when its records cannot be written to
+    /// `__consumer_offsets`.
     pub(crate) fn revert(&mut self) {
         while let Some(number) = self.events.keys().next_back().copied().filter(|number| *number >= self.decision) {
             self.remove(number);
@@ -125,7 +126,7 @@ pub(crate) fn event(member: [&str; 3], reason: &str) -> GroupEvent {
 }
 
 impl Decision {
-    /// Adds an event to the history of a group. The event is dropped if the log rejects this decision's records.
+    /// Adds an event to the history of a group. The event is dropped if this decision's records cannot be written.
     pub(crate) fn explain(&mut self, group: &GroupId, member: [&str; 3], reason: &str) {
         self.events.push((group.clone(), event(member, reason)));
     }

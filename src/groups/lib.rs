@@ -100,7 +100,7 @@ impl Groups {
     }
 }
 
-/// Work for the caller, once the records of the decision are committed.
+/// Work for the caller, once the records that the event produced are committed.
 #[derive(Debug, PartialEq)]
 pub enum Effect {
     /// Send a response.
@@ -225,7 +225,7 @@ fn scope(event: &Event) -> Scope {
         Request::OffsetCommit(request) => scope_of_offsets(&request.group),
         Request::TxnOffsetCommit(request) => scope_of_offsets(&request.group),
         Request::OffsetFetch(request) => scope_of_offsets(&request.group),
-        // Any group may have offsets in the transaction, so its end affects all scopes.
+        // Any group may have offsets in the transaction, so ending the transaction affects all scopes.
         Request::EndTransaction(_) => Scope::All,
         Request::OffsetDelete(_)
         | Request::DescribeGroup(_)

@@ -35,7 +35,7 @@ pub struct CommittedOffset {
 /// A value for each partition, by topic.
 pub type ByTopic<T> = Map<TopicName, Map<PartitionIndex, T>>;
 
-/// All committed offsets of a partition of `__consumer_offsets`.
+/// All committed offsets that are stored in one partition of `__consumer_offsets`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Offsets {
     /// Committed offsets.

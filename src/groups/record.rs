@@ -28,7 +28,7 @@ pub enum RecordError {
     Value {
         /// The name of the value's schema in Kafka.
         name: &'static str,
-        /// Its version.
+        /// The version of the value.
         version: i16,
         /// The decoding error.
         source: DecodeError,

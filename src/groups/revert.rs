@@ -14,8 +14,8 @@ use crate::{Decision, Effect, Group, Groups, Record, State};
 const RETRY_MS: i64 = 500;
 
 impl Groups {
-    /// Resets the soft (in-memory) state of each group with rejected records to match the log again. Returns the
-    /// responses to the parked requests that fail as a result.
+    /// For each group whose records were rejected, resets the soft (in-memory) state to match the log again. Returns
+    /// the responses to the parked requests that fail as a result.
     pub(crate) fn revert_rejected(&mut self, state: &State, at: EventContext, rejected: &[Record]) -> Vec<Effect> {
         let mut out = Decision::new(at.wall);
         self.history.revert();

@@ -8,7 +8,7 @@ pub fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if limit.current != limit.maximum {
-        // A failure is ignored: the caller sees the limit in force and may warn.
+        // Ignore a failure: the caller gets the unchanged limit, and can warn if it is too low.
         let _ = setrlimit(Resource::Nofile, raised);
     }
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)

@@ -1,4 +1,4 @@
-//! Sockets: listeners, and streams whose two halves are used by two tasks.
+//! Sockets: listeners, and streams that split into a read half and a write half for use by separate tasks.
 
 mod listener;
 mod stream;

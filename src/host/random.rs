@@ -36,7 +36,7 @@ pub fn below(n: u64) -> u64 {
     if n == 0 {
         return 0;
     }
-    // Values above the last multiple of n would favour low numbers: draw again.
+    // Values at or above the largest multiple of `n` would favour low results, so discard them and draw again.
     let usable = u64::MAX - u64::MAX % n;
     loop {
         let value = u64::from_le_bytes(bytes());

@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// SIGTERM and SIGINT (Ctrl-C), caught from the moment this is created.
+/// A listener that catches SIGTERM and SIGINT (Ctrl-C) from the moment it is created.
 #[derive(Debug)]
 pub struct Stop {
     term: Signal,
@@ -12,7 +12,7 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// Starts to catch both signals. Call it inside the runtime.
+    /// Starts to catch both signals. Call it inside the Tokio runtime.
     pub fn listen() -> io::Result<Self> {
         Ok(Self { term: signal(SignalKind::terminate())?, int: signal(SignalKind::interrupt())? })
     }

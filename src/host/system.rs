@@ -34,7 +34,7 @@ pub(crate) struct Parts {
 static OPERATING_SYSTEM: Parts = Parts { clocks: Clocks::real(), random: Source::OperatingSystem };
 
 thread_local! {
-    /// The simulated system of the task or call that this thread runs.
+    /// The simulated system of the task or function that is running on this thread.
     static CURRENT: RefCell<Option<System>> = const { RefCell::new(None) };
 }
 
@@ -57,7 +57,7 @@ impl System {
     }
 }
 
-/// Reads the system of the current task or call.
+/// Calls `read` with the system that the current task or function runs on.
 pub(crate) fn current<T>(mut read: impl FnMut(&Parts) -> T) -> T {
     let simulated = CURRENT.try_with(|current| current.borrow().as_ref().map(|system| read(&system.0)));
     // Use the operating system if there is no simulated one, or if the thread is exiting and `CURRENT` is destroyed.

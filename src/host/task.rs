@@ -58,8 +58,8 @@ where
 }
 
 /// Runs the future that `make` returns on the runtime's blocking pool. It runs to completion even if the caller stops
-/// waiting. Unlike a task, the future need not be [`Send`]. An error means that it panicked or the runtime is shutting
-/// down.
+/// waiting. Unlike a task, the future need not be [`Send`]. An error means that the future panicked or the runtime is
+/// shutting down.
 pub async fn detached<T, F, M>(make: M) -> Result<T, JoinError>
 where
     T: Send + 'static,

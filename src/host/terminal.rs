@@ -22,7 +22,7 @@ impl HiddenInput {
         let mut hidden = before.clone();
         hidden.local_modes.remove(LocalModes::ECHO);
         hidden.local_modes.insert(LocalModes::ECHONL);
-        // `Flush` discards pending input, which has already been echoed.
+        // Use `Flush` to discard pending input: it has already been echoed, so it must not become part of the secret.
         tcsetattr(io::stdin(), OptionalActions::Flush, &hidden)?;
         Ok(Some(Self(before)))
     }

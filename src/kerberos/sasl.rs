@@ -34,7 +34,7 @@ pub enum Evaluation {
     Challenge(Vec<u8>),
     /// The client is authenticated as this principal.
     Complete {
-        /// Its name, such as `alice@EXAMPLE.COM`.
+        /// The principal's name, such as `alice@EXAMPLE.COM`.
         principal: String,
         /// The default realm, needed to apply `sasl.kerberos.principal.to.local.rules`.
         default_realm: String,

@@ -30,8 +30,8 @@ pub trait Machine {
     /// Work for the caller once the records are committed: sending a response, starting a background task.
     type Effect: Debug;
 
-    /// Decides what an event causes. Reads `state`, and changes only soft state, which is kept in memory alone (parked
-    /// requests, session deadlines).
+    /// Decides what an event causes. Reads `state`, and changes only soft state, which is never written to the log
+    /// (parked requests, session deadlines).
     fn decide(&mut self, state: &Self::State, at: EventContext, event: Self::Event) -> Outcome<Self>;
 
     /// Reverts soft state after the log rejected records of the last decision.

@@ -18,12 +18,12 @@ pub(crate) struct LoadedRecords {
 
 impl LoadedRecords {
     pub(crate) fn new(mut scopes: BTreeSet<Scope>, end: Offset) -> Self {
-        scopes.remove(&Scope::Independent); // No response depends on such records.
+        scopes.remove(&Scope::Independent); // Ignore independent records: no response has to wait for them.
         Self { scopes, end }
     }
 
-    /// Returns the offset up to which the log must be committed before effects in `scope` are released; `None` if they
-    /// do not depend on these records.
+    /// Returns the offset up to which the log must be committed before effects in `scope`, such as responses, are
+    /// released; `None` if those effects do not depend on the loaded records.
     pub(crate) fn dependency(&self, scope: Scope) -> Option<Offset> {
         let depends = match scope {
             Scope::Independent => false,

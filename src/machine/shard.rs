@@ -1,5 +1,5 @@
-//! Drives a state machine on the leader of its log. Applies records at once, but parks effects until the records they
-//! depend on are committed (`CoordinatorRuntime`, `SnapshottableCoordinator`).
+//! Drives a state machine on the leader of its log. Applies records at once, but parks (holds back) effects, such as
+//! responses, until the records they depend on are committed (`CoordinatorRuntime`, `SnapshottableCoordinator`).
 //!
 //! 1. [`Shard::new`] starts with an empty log; [`Shard::resume`] and [`Shard::restore`] start with the state that was
 //!    loaded from an existing log. Then call [`Shard::with_uncommitted`] if some loaded records may be uncommitted.
@@ -93,8 +93,9 @@ impl<M: Machine> Shard<M> {
         Self { machine, latest: state, next, high_watermark: next, loaded, uncommitted, parked }
     }
 
-    /// Sets the high watermark of the loaded log. `scopes` holds the scopes of the records above it
-    /// ([`Machine::record_scope`]): effects that depend on them wait until all loaded records are committed.
+    /// Sets the high watermark of the loaded log. `scopes` names the parts of the state that records above the high
+    /// watermark changed ([`Machine::record_scope`]). Effects that depend on those parts wait until all loaded records
+    /// are committed.
     ///
     /// Queries do not wait, and read the whole loaded state. The high watermark that a new leader knows is a lower
     /// bound: the records above it may include changes that the previous leader has acknowledged to clients.
@@ -109,7 +110,8 @@ impl<M: Machine> Shard<M> {
     /// Replaces the state with that of the log up to `next`, after an earlier leader (possibly this node) wrote to the
     /// log.
     ///
-    /// Takes the fully replayed state rather than records: replaying into a shared state would copy it.
+    /// Takes the fully replayed state rather than records: if the current state has clones, replaying into it would
+    /// force a copy.
     pub fn restore(&mut self, state: M::State, next: Offset) {
         debug_assert!(
             self.uncommitted.is_empty() && next >= self.next,
@@ -299,7 +301,7 @@ impl<M: Machine> Shard<M> {
         self.next == self.high_watermark
     }
 
-    /// The state that queries read: without the uncommitted records of this leader.
+    /// The state that queries read. It excludes the uncommitted records that this leader wrote.
     pub fn committed(&self) -> &M::State {
         self.uncommitted.front().map_or(&self.latest, |first| &first.before)
     }

@@ -59,7 +59,7 @@ impl Machine for Letters {
     }
 }
 
-/// A log that accepts everything and commits nothing.
+/// Simulates a log that accepts every append and commits nothing.
 fn appended(append: &Append<(char, i64)>) -> Result<Offset, RejectedAppend<()>> {
     Ok(Offset(append.base.0.min(0)))
 }
@@ -99,7 +99,7 @@ fn parked_effects_time_out_and_their_decisions_stand() {
     assert_eq!(shard.parked_since(), Some(Timestamp(10)));
     assert_eq!(shard.on_timeout(Timestamp(20), |effect| effect != "b1"), ["a1"]);
     assert_eq!(shard.parked_since(), Some(Timestamp(30)));
-    assert_eq!(shard.on_committed(Offset(6)), ["b1", "c1"], "only responses should time out");
+    assert_eq!(shard.on_committed(Offset(6)), ["b1", "c1"], "b1 should be exempt from the timeout");
     assert_eq!(shard.committed().values().sum::<i64>(), 6);
 }
 

@@ -21,7 +21,7 @@ pub struct Transcript<M: Machine> {
 }
 
 impl<M: Machine> Transcript<M> {
-    /// Creates a machine with an empty log, at time 0.
+    /// Starts a transcript of `machine`, with an empty log and the clock at 0.
     pub fn new(machine: M) -> Self {
         Self { shard: Shard::new(machine), now: Timestamp(0), commit: true, text: String::new() }
     }

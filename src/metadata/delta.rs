@@ -39,7 +39,7 @@ impl Delta {
     /// Adds the changes that `record` makes to the [visible](Image::visible) part of the image `before`. Call it before
     /// passing the record to [`Image::replay`].
     ///
-    /// The records of a metadata transaction are added all at once when the transaction ends.
+    /// The changes of a metadata transaction are added all at once when the transaction ends.
     pub fn replay(&mut self, before: &Image, record: &Record) {
         if let Record::EndTransaction(_) = record {
             if before.in_transaction() {

@@ -111,7 +111,7 @@ impl History {
         self.changes.iter().rev()
     }
 
-    /// Adds the changes that `record` makes to the image `before`.
+    /// Adds the changes in `record` to the history. `before` is the image before the record is applied.
     pub fn replay(&mut self, before: &Image, record: &Record) {
         match record {
             Record::Partition(record) => {

@@ -50,7 +50,7 @@ impl Image {
             record.topic_id = topic.id;
             record.partition_id = *index;
             if !with_directories && record.directories.iter().all(|it| *it == Uuid::MIGRATING_DIR) {
-                record.directories.clear(); // Record versions before KIP-858 cannot encode directories.
+                record.directories.clear(); // Omit the directories: records before KIP-858 cannot encode them.
             }
             records.push(record.into());
         }

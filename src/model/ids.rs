@@ -29,8 +29,8 @@ impl Uuid {
 
     /// Returns an id made of 16 random bytes, in the layout of a random (version 4) UUID.
     ///
-    /// `None` for reserved ids and those whose text starts with a dash, which tools would mistake for a flag
-    /// (`Uuid.randomUuid`): try again with other bytes.
+    /// Returns `None` if the id is reserved, or if its text starts with a dash and so looks like a command line flag
+    /// (`Uuid.randomUuid`). The caller should then try again with other bytes.
     pub fn from_random_bytes(bytes: [u8; 16]) -> Option<Self> {
         let id = Self(uuid::Builder::from_random_bytes(bytes).into_uuid());
         (id.0.as_u128() >= 100 && !id.to_string().starts_with('-')).then_some(id)

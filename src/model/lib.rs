@@ -1,5 +1,5 @@
-//! Kafka's basic types: topics, partitions, offsets, epochs, ids, error codes, and record batches. No I/O, no clock, no
-//! API versions.
+//! Kafka's basic types: topics, partitions, offsets, epochs, ids, error codes, and record batches. This crate does no
+//! I/O, reads no clock, and is independent of API versions.
 //!
 //! Each kind of number has a type of its own, so that the compiler distinguishes an [`Offset`] from a [`LeaderEpoch`].
 //! Record batches are borrowed bytes ([`batch`]): nothing here owns a client's data.

@@ -20,7 +20,7 @@ pub enum InvalidTopicName {
     /// The empty name.
     #[error("Topic name is invalid: the empty string is not allowed")]
     Empty,
-    /// `.` or `..`, which name directories.
+    /// `.` or `..`, which have a special meaning in file paths.
     #[error("Topic name is invalid: '{0}' is not allowed")]
     Dots(String),
     /// Longer than 249 characters. The limit keeps partition directory names within 255 characters.
@@ -61,7 +61,7 @@ impl TopicName {
     }
 }
 
-/// Returns a key that is equal for topic names that collide in the names of metrics, where `.` and `_` are the same
+/// Returns the same key for topic names that would collide in metric names, which do not distinguish `.` from `_`
 /// (`Topic.unifyCollisionChars`).
 pub fn collision_key(name: &str) -> String {
     name.replace('.', "_")

@@ -45,7 +45,7 @@ pub(crate) struct Acceptor {
     is_evictable: bool,
     listener: Listener,
     channel_builder: ChannelBuilder,
-    /// Handshakes in progress. Each returns the client's address, and the connection if it succeeded. Tasks that only
+    /// Handshakes in progress. Each returns the client's address, and the connection on success. Tasks that only
     /// delay the close of a rejected connection return `None`.
     handshakes: JoinSet<Option<(IpAddr, Option<Transport>)>>,
     pending: BTreeMap<IpAddr, PendingConnections>,
@@ -161,7 +161,8 @@ impl Acceptor {
     /// Passes the slot of a handshake that has ended to the next connection from the same address, or frees it.
     fn handshake_ended(&mut self, ip: IpAddr, limits: &Limits) {
         let Some(pending) = self.pending.get_mut(&ip) else { return };
-        // Close connections that stayed silent in the queue, so that they do not delay clients that share the address.
+        // Skip and close queued connections that have sent nothing for too long, so that they do not delay other
+        // clients at the same address.
         let next = std::iter::from_fn(|| pending.queued.pop_front())
             .find(|(stream, arrived)| arrived.elapsed_ms() < limits.handshake_ms / 20 || stream.has_unread_bytes());
         if let Some((stream, _)) = next {

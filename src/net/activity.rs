@@ -1,4 +1,5 @@
-//! Detects idle and slow connections with a coarse clock: no clock is read and no timer is set per request.
+//! Detects idle and slow connections with a coarse clock, so that requests need not read the system clock or set
+//! timers.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
@@ -10,10 +11,10 @@ use crate::Limits;
 pub(crate) struct Activity {
     last_byte: AtomicU64,
     /// Start of the window over which the incomplete frame's transfer rate is measured: set at the first wait for
-    /// bytes, and reset at each evaluation. 0 if no frame is incomplete.
+    /// bytes, and reset each time `frame_is_slow` evaluates the rate. 0 if no frame is incomplete.
     frame_since: AtomicU64,
     frame_received: AtomicU64,
-    /// Bytes of the frame received at the start of that window.
+    /// The number of bytes of the frame that had already arrived at `frame_since`.
     watched_from: AtomicU64,
     /// True if the frame was arriving too slowly at the last evaluation.
     frame_slow: AtomicBool,

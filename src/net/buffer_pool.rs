@@ -1,4 +1,4 @@
-//! Reuses the buffers of large frames: fresh memory costs a page fault every 4 KiB.
+//! Reuses the buffers of large requests: fresh memory costs a page fault every 4 KiB.
 
 use parking_lot::Mutex;
 

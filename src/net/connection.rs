@@ -11,7 +11,8 @@ use crate::transport::{ReadHalf, WriteHalf};
 use crate::writer::Writer;
 use crate::{PeerInfo, Service};
 
-/// State shared by the tasks of a connection. The connection counts towards the limits until its last task has ended.
+/// State shared by the tasks of a connection. The connection counts towards `max.connections` and similar limits until
+/// its last task has ended.
 pub(crate) struct Shared {
     pub(crate) responses: ResponseQueue,
     pub(crate) activity: Activity,
@@ -50,7 +51,7 @@ impl Drop for Shared {
     }
 }
 
-/// Starts the two tasks of a connection.
+/// Starts the two tasks of a connection: its reader and its writer.
 pub(crate) fn start<S: Service>(
     (read, write): (ReadHalf, WriteHalf),
     peer: PeerInfo,

@@ -28,7 +28,7 @@ struct Rates {
 /// The result of accepting a connection. Delays are capped at the length of one quota sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// Serve the connection, then pause the listener for this duration, which may be zero.
+    /// Serve the connection, then accept no more on this listener for this duration, which may be zero.
     Serve(Duration),
     /// The address exceeds its quota: close the connection after this time.
     Reject(Duration),

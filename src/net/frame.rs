@@ -14,8 +14,8 @@ use crate::memory_pool::{MemoryPool, Permit};
 pub struct Frame {
     /// Header and body. A small frame shares its read buffer with the frames received just before and after it.
     pub bytes: Bytes,
-    /// Accounts for these bytes in the `MemoryPool`. Drop the permit together with the bytes, not before. It is empty
-    /// for a large frame, where `bytes` owns the real permit.
+    /// Accounts for these bytes in the `MemoryPool`. Drop the permit together with the bytes, not before. For a large
+    /// frame this permit is empty, because `bytes` owns the real one.
     pub permit: Permit,
 }
 

@@ -14,7 +14,8 @@ pub type SharedLimits = Arc<ArcSwap<Limits>>;
 pub(crate) const SMALL_FRAME: usize = 64 << 10;
 /// Size of the first read on a connection that was idle.
 pub(crate) const FIRST_READ: usize = 16 << 10;
-/// Smallest read size. Used when large frames are expected, so that fewer of their bytes are copied.
+/// Smallest read size. Used when large frames are expected, so that fewer of their bytes land in the shared read buffer
+/// and have to be copied out of it.
 pub(crate) const MIN_READ: usize = 4 << 10;
 /// Initial buffer size for a client's first large frame.
 pub(crate) const INITIAL_LARGE_BUFFER: usize = 128 << 10;
@@ -44,8 +45,8 @@ pub struct Limits {
     pub max_connections_per_ip: u32,
     /// `max.connections.per.ip.overrides`, with the host names resolved.
     pub max_connections_per_ip_overrides: BTreeMap<IpAddr, u32>,
-    /// `max.connection.creation.rate`, per second; `u32::MAX` is unlimited. Above it each listener pauses, except the
-    /// inter-broker listener.
+    /// `max.connection.creation.rate`, per second; `u32::MAX` is unlimited. Above this rate, all listeners except the
+    /// inter-broker one delay accepting connections.
     pub max_connection_creation_rate: u32,
     /// `listener.name.NAME.max.connection.creation.rate`, by listener.
     pub max_connection_creation_rate_per_listener: BTreeMap<String, u32>,
@@ -78,8 +79,8 @@ pub struct Limits {
     pub response_bytes: u64,
     /// Maximum time for which a client may go without reading response bytes while `response_bytes` is exceeded.
     pub write_stall_ms: u64,
-    /// Interval over which the transfer rate of an incomplete frame is measured. Connections with slow frames are
-    /// closed while the memory for requests is used up.
+    /// Interval over which the transfer rate of an incomplete frame is measured. While the memory for requests is used
+    /// up, connections slower than `frame_bytes_per_second` are closed.
     pub frame_grace_ms: u64,
     /// Minimum transfer rate of an incomplete frame, in bytes per second.
     pub frame_bytes_per_second: u64,

@@ -31,12 +31,12 @@ impl MemoryPool {
         })
     }
 
-    /// Returns the allocated bytes.
+    /// Returns the number of allocated bytes.
     pub(crate) fn used(&self) -> u64 {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Returns whether an allocation waits for memory.
+    /// Returns whether any allocation is waiting for memory.
     pub(crate) fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }

@@ -32,7 +32,7 @@ pub(crate) struct Reader<S: Service> {
     buffer: BytesMut,
     /// Buffer size for the next read of an idle connection.
     read_size: usize,
-    /// Largest complete frame so far: up to this size, a frame's buffer is allocated up front.
+    /// Length of the longest large frame received so far. Buffers up to this size are allocated in one step.
     largest: usize,
     /// The deadline for authentication; `None` if no authentication is pending.
     login_deadline: Option<Instant>,
@@ -102,7 +102,7 @@ impl<S: Service> Reader<S> {
         self.login_deadline
     }
 
-    /// Handles requests until the buffer is empty or the connection is muted.
+    /// Handles requests until the buffer is empty or the connection is muted (not read while the client is throttled).
     async fn while_busy(&mut self) -> Step {
         loop {
             self.fill().await?;
@@ -120,7 +120,8 @@ impl<S: Service> Reader<S> {
                 return Continue(());
             }
             if self.shared.responses.muted_until().is_some() {
-                // While muted, shrink the buffer to the bytes received, and stop measuring the transfer rate.
+                // Nothing is read while muted. Shrink the buffer to the bytes received, and stop timing the incomplete
+                // frame, so that the client does not count as slow.
                 self.buffer = BytesMut::from(&self.buffer[..]);
                 self.shared.activity.frame_completed();
                 self.shared.set_partial_bytes(self.buffer.len() as u64);

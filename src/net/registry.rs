@@ -1,5 +1,5 @@
 //! All client connections: the connection limits (Kafka's `ConnectionQuotas`), and a periodic check that closes idle
-//! and stalled ones.
+//! and stalled connections.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -26,7 +26,7 @@ pub(crate) struct Registry {
     pub(crate) large: Arc<MemoryPool>,
     pub(crate) small: Arc<MemoryPool>,
     pub(crate) buffer_pool: Arc<BufferPool>,
-    /// Memory held by incomplete small frames.
+    /// Memory held by small request frames that have been only partly received.
     pub(crate) partial_bytes: AtomicU64,
     /// Limit for `partial_bytes`, above which slow connections are closed.
     max_partial_bytes: u64,
@@ -54,7 +54,7 @@ pub(crate) struct Slot {
     pub(crate) number: u64,
     ip: IpAddr,
     listener: Arc<str>,
-    /// True if it may be closed in favour of inter-broker connections.
+    /// True if the connection may be closed in favour of inter-broker connections.
     is_evictable: bool,
 }
 
@@ -234,8 +234,8 @@ impl Registry {
         }
     }
 
-    /// Returns all connections. Dropping the last reference to one calls [`Self::remove`], so none may be dropped under
-    /// the lock.
+    /// Returns all connections. Dropping the last reference to one calls [`Self::remove`], which locks `inner`, so do
+    /// not drop them while holding that lock.
     fn all(&self) -> Vec<Arc<Shared>> {
         let weak: Vec<_> = self.inner.lock().connections.values().cloned().collect();
         weak.iter().filter_map(Weak::upgrade).collect()

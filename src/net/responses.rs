@@ -44,7 +44,7 @@ struct State {
 /// - `Open` -> `Stopping`: the server stops.
 /// - `Stopping` -> `Draining`: the writer has shut down reading, or the reader has ended.
 /// - `Open` -> `Draining`: the reader has ended, and pending responses are still sent.
-/// - any -> `Closed`: an error, a limit, or the end of the grace period.
+/// - any -> `Closed`: an error occurs, a limit is exceeded, or the shutdown grace period ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     /// Requests are read and handled.

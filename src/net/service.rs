@@ -37,7 +37,7 @@ pub trait Service: Send + Sync + 'static {
     /// Handles the ordered part of a request: the work that must finish before the connection's next frame is handled.
     /// Work that may overlap with later requests should be returned as [`RequestOutcome::Later`].
     ///
-    /// Drop the frame as soon as it is decoded and its bytes are stored: it counts against the request memory limit.
+    /// Drop the frame as soon as its bytes are no longer needed: it counts against the request memory limit.
     /// Slices of `frame.bytes` keep the whole read buffer alive, so copy bytes that are kept for long.
     fn request(&self, connection: &mut Self::Connection, frame: Frame) -> impl Future<Output = RequestOutcome> + Send;
 }

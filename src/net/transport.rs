@@ -144,7 +144,7 @@ impl WriteHalf {
         }
     }
 
-    /// Ends one direction of the connection or both, without waiting for the client.
+    /// Shuts down one or both directions of the connection, without waiting for the client.
     pub(crate) fn shutdown(&self, how: Shutdown) {
         with_half!(self, half => half.shutdown(how));
     }

@@ -64,7 +64,7 @@ impl Writer {
         .await
     }
 
-    /// Writes the whole batch.
+    /// Writes the whole batch of responses.
     async fn write_all(&mut self, batch: &mut Batch) -> io::Result<()> {
         while let Some(front) = batch.chunks.front_mut() {
             match front {
@@ -99,7 +99,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the bytes at the front of the batch, together with short file chunks among them.
+    /// Writes the in-memory chunks at the front of the batch. Short file chunks are read into memory and sent with
+    /// them.
     async fn write_bytes(&mut self, batch: &mut Batch) -> io::Result<()> {
         let mut slices = Vec::with_capacity(batch.chunks.len().min(MAX_SLICES));
         let mut more = false;

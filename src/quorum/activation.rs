@@ -1,5 +1,5 @@
 //! The first batches that a new leader writes: the leader change, the voters, the bootstrap records of a new cluster,
-//! and the abort of an open transaction (`ActivationRecordsGenerator`).
+//! and the abort of an open metadata transaction (`ActivationRecordsGenerator`).
 
 use std::path::Path;
 

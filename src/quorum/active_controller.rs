@@ -31,7 +31,7 @@ pub(crate) struct Submission {
 pub(crate) type PendingWrite =
     <openraft::impls::OneshotResponder<Types> as openraft::raft::responder::Responder<Types>>::Receiver;
 
-/// Size in bytes at which a new proposal is started: several small entries reach the other voters sooner than a large
+/// Size in bytes at which a new proposal is started: several small proposals reach the other voters sooner than a large
 /// one.
 const PROPOSAL_BYTES: usize = 256 * 1024;
 /// Maximum number of proposals in flight. Events that arrive while this many are in flight are batched into the next
@@ -86,7 +86,7 @@ impl ActiveController {
             let to = Token(self.next_token);
             self.next_token += 1;
             self.pending.insert(to.0, reply);
-            // Records are encoded at the metadata version from before the event.
+            // Read the metadata version first: the event may change it, but its records are encoded at the old one.
             let version = self.shard.latest().metadata_version().unwrap_or(MetadataVersion::LATEST);
             let step = self.shard.on_event(now, Request { to, event });
             self.respond(step.effects);
@@ -121,8 +121,8 @@ impl ActiveController {
         self.in_flight.push_back((end, monotonic(), write));
     }
 
-    /// Waits for the oldest proposal to be committed; forever if there is none. Returns false if it was not applied,
-    /// which means that this node is no longer the active controller.
+    /// Waits for the oldest proposal to be committed; forever if there is none. Returns false if the proposal was not
+    /// applied, which means that this node is no longer the active controller.
     pub(crate) async fn next_commit(&mut self) -> bool {
         let Some((end, proposed_at, write)) = self.in_flight.front_mut() else { return std::future::pending().await };
         let result: Option<ClientWriteResult<Types>> = write.await.ok();

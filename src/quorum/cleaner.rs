@@ -72,7 +72,7 @@ impl Snapshots {
         }
     }
 
-    /// Removes the snapshots older than `id`, the snapshot that replaced the log.
+    /// Removes the snapshots older than `id`. Called when the snapshot `id` replaces the log.
     pub(crate) fn remove_before(&mut self, dir: &Path, id: SnapshotId) -> io::Result<()> {
         for old in self.ids.extract_if(.., |old| *old < id) {
             snapshot::remove(dir, old)?;
@@ -80,7 +80,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Removes all snapshots except `id`, the snapshot that replaced the log.
+    /// Removes all snapshots except `id`. Called when the snapshot `id` replaces the log.
     pub(crate) fn remove_others(&mut self, dir: &Path, id: SnapshotId) -> io::Result<()> {
         for other in self.ids.extract_if(.., |other| *other != id) {
             snapshot::remove(dir, other)?;

@@ -1,4 +1,5 @@
-//! Primitive types of control records, the journal and the voters' messages (the flexible encoding of KIP-482).
+//! Encodes and decodes the primitive types in control records, the Raft journal and the voters' messages (the flexible
+//! encoding of KIP-482).
 
 /// The bytes are not a valid encoding of the expected type and version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -82,7 +82,8 @@ impl Driver {
         loop {
             let seen = metrics.borrow_and_update().clone();
             self.on_metrics(&seen).await?;
-            // Without a majority no proposal completes. Keep dequeuing events anyway, so that they are rejected.
+            // Take events only while the controller has capacity. Without a majority, no proposal completes to free
+            // capacity, so take the events regardless and reject them.
             let room = !self.status.borrow().majority
                 || self.active_controller.as_ref().is_none_or(ActiveController::has_capacity);
             let mut group = Vec::new();
@@ -137,7 +138,7 @@ impl Driver {
             status.epoch = epoch;
             status.leader = leader.filter(|_| status.majority || !leads);
         });
-        // Become active only once an entry of this term is applied: no entry of an earlier term can follow it.
+        // Become active only once an entry of this term is applied: by then, all entries of earlier terms are too.
         if leads
             && self.active_controller.is_none()
             && seen.last_applied.is_some_and(|id| raft::term(&id) == seen.current_term)

@@ -13,7 +13,8 @@ pub(crate) struct Unsupported {
     pub(crate) known: Option<(i16, i16)>,
 }
 
-/// Returns the bootstrap records of a new cluster. Each feature gets its requested level, or else its highest.
+/// Returns the bootstrap records of a new cluster. Each feature gets its requested level, or else the highest supported
+/// one.
 pub(crate) fn bootstrap(requested: &[(String, i16)]) -> Result<Vec<Record>, Unsupported> {
     for (name, level) in requested {
         let known = SUPPORTED.iter().find(|f| f.name == name).map(|f| (f.min, f.max));
@@ -22,8 +23,8 @@ pub(crate) fn bootstrap(requested: &[(String, i16)]) -> Result<Vec<Record>, Unsu
         }
     }
     let level = |f: &Feature| requested.iter().rfind(|(name, _)| name == f.name).map_or(f.max, |(_, level)| *level);
-    // Skip features at level 0, which is what a missing record means (`BootstrapMetadata.fromVersions`). Also skip
-    // `kraft.version`, which is stored in a control record.
+    // Skip features at level 0, because a missing record already means level 0 (`BootstrapMetadata.fromVersions`). Also
+    // skip `kraft.version`, which is stored in a control record.
     let chosen =
         SUPPORTED.iter().map(|f| (f.name, level(f))).filter(|(name, level)| *name != KRAFT_VERSION && *level > 0);
     let record = |(name, level): (&str, i16)| FeatureLevelRecord {

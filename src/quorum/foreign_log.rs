@@ -1,4 +1,4 @@
-//! Adoption of a metadata log that Apache Kafka wrote, and whose tail may be uncommitted.
+//! Takes over a metadata log written by Apache Kafka. The tail of such a log may be uncommitted.
 //!
 //! Apache Kafka may leave a different log on each voter. All begin with the committed records, but each may end with
 //! records that no majority ever had, in epochs unknown to the others. No voter can tell from its own log where the
@@ -58,7 +58,7 @@ pub(crate) fn begin_replacement(dir: &Path, base: Mark, log_end: OffsetAndEpoch)
     marks.write(dir)
 }
 
-/// Replaces the local log with the leader's, which is confirmed. Every step is idempotent.
+/// Replaces the local log with the leader's log, which must already be confirmed. Every step is idempotent.
 pub(crate) fn replace_log(dir: &Path, log: &MetadataLog, now: Timestamp) -> Result<(), StateMachineError> {
     let Some(mut marks) = Marks::read(dir)? else { return Ok(()) };
     let Some(replaced) = marks.replaces else { return Ok(()) };

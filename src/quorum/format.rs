@@ -232,7 +232,7 @@ mod tests {
 
     use super::*;
 
-    /// The timestamp in the voters' snapshot that Apache Kafka wrote.
+    /// The timestamp in `testdata/kafka-4.3.1-voters.checkpoint`, which Apache Kafka wrote.
     const NOW: Timestamp = Timestamp(0x1a2_0b9c_90fd);
 
     fn what(dir: &Path, standalone: bool) -> Format {

@@ -231,8 +231,8 @@ impl Quorum {
         }
     }
 
-    /// Submits an event to the active controller. The reply comes when the event's records are committed, and the image
-    /// with them is published on this node.
+    /// Submits an event to the active controller. The reply comes once the event's records are committed and this node
+    /// has published an image that contains them.
     ///
     /// A caller that stops waiting does not cancel the event.
     pub async fn submit(&self, event: Event) -> Result<Reply, SubmitError> {
@@ -251,7 +251,7 @@ impl Quorum {
         self.parts.running().server.serve(message).await
     }
 
-    /// Reports that a node's process seems to have ended: its connections broke, and new ones are refused. If the node
+    /// Reports that a node's process seems to have ended: its connections broke, and new ones are refused. If that node
     /// is the leader, an election starts without waiting for the full fetch timeout. Voters that still hear from the
     /// leader do not vote, so a wrong report costs one election at most.
     pub fn suspect(&self, node: NodeId) {
@@ -320,7 +320,8 @@ impl Quorum {
     }
 }
 
-/// Runs the event loop, the election timer and the heartbeats until the voter stops, through all its restarts.
+/// Runs the event loop, the election timer and the heartbeats until the voter stops. Restarts the openraft instance
+/// whenever the event loop asks for a restart.
 async fn run_voter(
     mut driver: Driver,
     parts: &Parts,

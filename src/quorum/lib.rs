@@ -8,9 +8,9 @@
 //! from a [`MetadataSource`], and [`Observer::watch`] returns the image.
 //!
 //! Voters replicate entries with openraft. An entry carries the records that the [`controller`] state machine produced
-//! on the active controller. Committed records are appended to `__cluster_metadata-0` in Kafka's format, the same bytes
-//! on every controller, so that Apache Kafka and Ottla can each start on a directory that the other wrote. Then the new
-//! image is published, and finally the submitter gets its reply.
+//! on the active controller. Committed records are appended to `__cluster_metadata-0` in Kafka's format, so that Apache
+//! Kafka and Ottla can each start on a directory that the other wrote. Every controller appends the same bytes. After
+//! the append, the new image is published, and then the caller of [`Quorum::submit`] gets its reply.
 
 mod activation;
 mod active_controller;

@@ -46,7 +46,8 @@ impl MetadataLog {
             retention_ms: -1,
             ..LogConfig::default()
         };
-        // Validate every batch on opening, as Kafka does: the log is short, and the whole cluster depends on it.
+        // Keep the default recovery options, which validate every batch, as Kafka does: the log is short, and the whole
+        // cluster depends on it.
         let opening = OpenOptions { topic_id: Some(Uuid::METADATA_TOPIC), ..OpenOptions::new(dir, config) };
         let log = Log::open(opening, now)?;
         log.set_high_watermark(log.end_offset());

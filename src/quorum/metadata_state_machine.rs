@@ -1,8 +1,8 @@
 //! The metadata state machine: applies committed entries to the metadata log and to the image. Together with
 //! [`crate::publisher`], which publishes the images, it corresponds to Kafka's `MetadataLoader`.
 //!
-//! All controllers apply the same entries in the same order. Records carry their timestamps already, so the logs are
-//! byte-for-byte identical.
+//! All controllers apply the same entries in the same order. The entries already contain the record timestamps, so the
+//! metadata logs are byte-for-byte identical.
 //!
 //! Order of use: [`MetadataStateMachine::apply`] for each committed entry, then [`MetadataStateMachine::applied`] for
 //! the new image. [`MetadataStateMachine::install`] replaces the state with a snapshot. An observer, which appends
@@ -341,7 +341,7 @@ impl MetadataSnapshot {
         Ok(len)
     }
 
-    /// Writes an unconfirmed snapshot under a name that cannot be mistaken for a regular snapshot.
+    /// Writes an unconfirmed snapshot to `path`, which must not be the path of a regular snapshot.
     fn write_offer(&self, path: &Path, now: Timestamp) -> io::Result<u64> {
         let times = (self.last_contained, now);
         snapshot::write_file(path, self.id().epoch, times, &self.kraft_state, self.encode()?)

@@ -42,7 +42,8 @@ impl ImagePublisher {
 
     /// Publishes a new image. Images must be published in offset order.
     pub(crate) fn publish(&self, applied: AppliedImage) {
-        // Do not call the listener for an image that was applied before it subscribed and is published only now.
+        // The listener may have subscribed after this image was applied. In that case it already has the changes, so do
+        // not call it.
         if let Some((_, on_applied)) = self.on_applied.lock().as_mut().filter(|(after, _)| applied.end > *after) {
             on_applied(&applied);
         }

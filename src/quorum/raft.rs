@@ -131,8 +131,8 @@ pub(crate) fn members(voters: &[NodeId]) -> Members {
 }
 
 /// Returns openraft's configuration. openraft's own elections and heartbeats are disabled in favor of [`ElectionTimer`]
-/// and [`Heartbeats`], and openraft never purges the journal by itself. Its message timeouts have no effect; see
-/// [`runtime::Runtime`].
+/// and [`Heartbeats`], and openraft never purges the journal (the Raft log) by itself. openraft's message timeouts have
+/// no effect; see [`runtime::Runtime`].
 pub(crate) fn settings(election: &ElectionConfig) -> Result<openraft::Config, String> {
     let heartbeat_interval = election.heartbeat_ms();
     let lease = election.lease_ms().max(heartbeat_interval + 2);
@@ -141,7 +141,7 @@ pub(crate) fn settings(election: &ElectionConfig) -> Result<openraft::Config, St
         heartbeat_interval,
         enable_heartbeat: false,
         election_timeout_min: lease - 1,
-        // The leader lease: a voter does not vote within this time after a leader's message.
+        // openraft uses this value as the leader lease: a voter grants no vote for this long after a leader's message.
         election_timeout_max: lease,
         enable_elect: false,
         max_payload_entries: 500,

@@ -1,6 +1,6 @@
 //! The parts of a voter that are rebuilt when it restarts: openraft, its storage, timers and message handler.
 //!
-//! A voter restarts within the process when a leader's log replaces its own, see [`crate::foreign_log`].
+//! A voter restarts within the process when its log is replaced by the leader's; see [`crate::foreign_log`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,7 +42,8 @@ pub(crate) struct RaftInstance {
 }
 
 impl RaftInstance {
-    /// Starts openraft on the shared state machine and a journal that has been reconciled with the metadata log.
+    /// Starts openraft on the shared state machine and a journal (the Raft log) that has been reconciled with the
+    /// metadata log.
     pub(crate) async fn start(shared: &Shared, journal: Journal) -> Result<Self, StartError> {
         let Shared { config, state_machine, peers, publisher, voters, restarts } = shared;
         let dir = config.dir.join(METADATA_DIR);
@@ -79,8 +80,8 @@ impl RaftInstance {
         let journal = task::blocking(move || {
             let mut state_machine = state_machine.lock();
             retired.store(true, Ordering::Release);
-            // Skip the replacement if the journal (the Raft log) has entries of the leader's term: in that case it
-            // already matches the leader's log.
+            // Replace the local log only if the journal has no entries of the leader's term. A journal with such
+            // entries already matches the leader's log.
             if !journal.has_entries_since(&vote) {
                 state_machine.flush()?;
                 tracing::info!(log = mark.position.id().file_name(), "restarting with the leader's log");

@@ -117,7 +117,7 @@ impl Quorum {
             state_machine.dir().to_owned()
         };
         debug_assert!(dir.ends_with(METADATA_DIR));
-        // An older snapshot may have been deleted since the check above, so treat a failure to open it as `NoSnapshot`.
+        // The snapshot may have been deleted since the check above, so treat a failure to open it as `NoSnapshot`.
         let file = host::fs::File::open_read(dir.join(id.file_name())).map_err(|_| FetchError::NoSnapshot)?;
         let failed = |error: std::io::Error| FetchError::Failed(error.to_string());
         let size = file.len().map_err(failed)?;
@@ -141,7 +141,8 @@ fn end_of_epoch(
         return OffsetAndEpoch { end: at.end, epoch: at.epoch };
     }
     match earliest {
-        // The epoch ends where the earliest snapshot ends, so take the epoch from the snapshot.
+        // The record just before `end` is the last one that the earliest snapshot covers, so report that snapshot's
+        // epoch.
         Some(first) if first.end == end && found == epoch => OffsetAndEpoch { end: first.end, epoch: first.epoch },
         _ => OffsetAndEpoch { end, epoch: found },
     }

@@ -54,8 +54,8 @@ impl ElectionConfig {
 
     /// Time without a message from the leader after which a voter starts an election; `pause_ms` is the longest recent
     /// pause between two of the leader's messages. By default the timeout is at least eight heartbeat intervals: a busy
-    /// machine, a slow disk or a lost packet must not cost a leader its role. A killed process is noticed sooner, by
-    /// its broken connections.
+    /// machine, a slow disk or a lost packet must not cost a leader its role. A killed leader is detected sooner,
+    /// because its connections break.
     pub(crate) fn leader_timeout_ms(&self, pause_ms: u64) -> u64 {
         let least = self.fetch_timeout_ms.clamp(40, 800);
         pause_ms.saturating_mul(4).clamp(least, self.fetch_timeout_ms.max(least))

@@ -145,7 +145,7 @@ pub enum SnapshotError {
     Unfinished(PathBuf),
 }
 
-/// The control records of a snapshot.
+/// The contents of the control records at the start of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Head {
     /// The timestamp of the last record that the snapshot contains.

@@ -55,8 +55,8 @@ impl SnapshotDownload {
         to.parent().map_or(Ok(()), host::fs::sync_dir)
     }
 
-    /// Validates a complete snapshot and renames it to its final name, or deletes it if it is not newer than the
-    /// current state. `before` is called just before the rename. Blocks on the disk.
+    /// Validates a complete snapshot and gives the file its final name. If the snapshot is not newer than the state
+    /// machine's position, deletes the file instead. `before` is called just before the rename. Blocks on the disk.
     pub(crate) fn finish(
         self,
         state_machine: &Mutex<MetadataStateMachine>,

@@ -284,7 +284,7 @@ fn reconcile(
                 (mark.id, mark.position) = (Some(stored.entry.log_id), stored.after)
             }
             ApplyResult::Appended(_) => {
-                // Only some of this entry's records may have reached the log, so truncate to where they start.
+                // The log lacks some or all of this entry's records, so truncate it to the entry's base offset.
                 log.truncate(proposal.base, now)?;
                 break;
             }
@@ -343,7 +343,8 @@ fn replay(dir: &Path, log: &MetadataLog, latest: Option<SnapshotId>) -> Result<R
     Ok(replayed)
 }
 
-/// Replays a leader's log that is to replace the local one.
+/// Reads the state in the leader's snapshot that is to replace the local log. Falls back to the latest local snapshot
+/// if there is none from the leader.
 fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &Mark) -> Result<Replayed, StartError> {
     let Some(MetadataSnapshot { image, kraft_state, last_contained, .. }) = foreign_log::read_replacement(dir, mark)?
     else {

@@ -6,13 +6,13 @@ use std::pin::Pin;
 use bytes::Bytes;
 use model::NodeId;
 
-/// The future of a response.
+/// A future that resolves to a response.
 pub type ResponseFuture = Pin<Box<dyn Future<Output = io::Result<Bytes>> + Send>>;
 
-/// The connection to another voter that a message uses.
+/// Selects which of the two connections to another voter carries a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Channel {
-    /// Heartbeats and votes: small messages that must not queue behind a transfer.
+    /// Heartbeats and votes: small messages that must not queue behind log entries or a snapshot.
     Control,
     /// Log entries and snapshots.
     Replication,

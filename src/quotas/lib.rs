@@ -9,11 +9,11 @@
 //! Limits are per node, not per cluster. All clients with the same [`MetricTags`] share one sensor, which measures
 //! their usage. For example, a quota for a user is shared by all clients of this user.
 //!
-//! Clients can make up any number of client ids, so the number of sensors is capped. A sensor that was idle for the
-//! whole window holds no state and is evicted when room is needed; Kafka keeps it for an hour, for its metrics. Once
-//! [`MAX_SENSORS`] sensors are active, additional clients of users with many sensors are not throttled: a client that
-//! makes up that many ids evades a client-id quota anyway, and must not cause others to be throttled. Other users still
-//! get sensors.
+//! Clients can make up any number of client ids, so the number of sensors is capped. A sensor that was idle for a whole
+//! quota window holds no state and is evicted when room is needed; Kafka keeps it for an hour, for its metrics. Once
+//! [`MAX_SENSORS`] sensors are active, additional clients of users with many sensors get no sensor and are not
+//! throttled. A client that makes up that many ids evades a client-id quota anyway, and must not cause others to be
+//! throttled. Other users still get sensors.
 
 mod client_quotas;
 mod entity;

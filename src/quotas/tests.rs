@@ -67,7 +67,8 @@ fn a_burst_is_throttled_until_its_average_is_within_the_quota() {
         assert_eq!(quotas.record(app, 400.0, now), 0);
         now = now.plus_ms(1_000);
     }
-    // 10 * 400 + 2300 in 10.5 seconds is 600 per second: 20% over the quota, so throttle for 20% of 10.5 seconds.
+    // Add a burst of 2300. The total of 6300 in 10.5 seconds is 600 per second, or 20% over the quota, so expect a
+    // throttle time of 20% of 10.5 seconds.
     now = now.plus_ms(500);
     assert_eq!(quotas.record(app, 2_300.0, now), 2_100);
     assert_eq!(quotas.throttle_ms(app, now), 2_100);
@@ -136,7 +137,7 @@ fn partition_mutations_are_limited_by_a_token_bucket() {
     assert_eq!(take(1, Strict, 3_000), Err(1_000));
     assert_eq!(take(1, Permissive, 3_000), Ok(1_500));
     assert_eq!(take(1, Strict, 4_500), Ok(0));
-    // The bucket never holds more than one window's worth of tokens.
+    // Even after a long pause the bucket holds only 22 tokens, so taking 23 overdraws it.
     assert_eq!(take(23, Strict, 1_000_000), Ok(0));
     assert_eq!(take(1, Strict, 1_000_000), Err(500));
 }

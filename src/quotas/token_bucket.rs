@@ -1,4 +1,4 @@
-//! A token bucket (`TokenBucket`, KIP-599): it holds as many tokens as the quota permits in the whole window.
+//! A token bucket (`TokenBucket`, KIP-599): its capacity is the quota per second times the length of the quota window.
 
 use model::Timestamp;
 

@@ -41,13 +41,14 @@ pub enum FutureLogStep {
 pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep {
     let (start, end, from) = (current.start(), current.end(), future.end());
     // Start over if the future log ends below the current log's start offset, or starts above it. In the second case
-    // records are missing, since a future log has no retention of its own.
+    // the future log lacks records that the current log still has.
     if from < start || future.start() > start {
         return FutureLogStep::StartAt(start);
     }
     if let Some(newest) = future.latest_epoch() {
         let (epoch, upto) = match (current.end_of_epoch(newest), current.latest_epoch()) {
-            // The current log was truncated to before this epoch, so compare with its latest epoch and end offset.
+            // The current log was truncated to before epoch `newest`, so compare the future log with the current log's
+            // latest epoch and end offset instead.
             ((_, Offset::NONE), Some(latest)) => (latest, end),
             ((_, Offset::NONE), None) if from == start => (newest, from),
             ((_, Offset::NONE), None) => return FutureLogStep::StartAt(start),

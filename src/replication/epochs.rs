@@ -73,7 +73,7 @@ impl EpochCache {
     }
 
     /// Returns the largest known epoch up to `epoch` (or `epoch` itself if there is none), and its exclusive end offset
-    /// (`LeaderEpochFileCache.endOffsetFor`). `log_end` is the end offset of the latest epoch.
+    /// (`LeaderEpochFileCache.endOffsetFor`). The latest epoch ends at `log_end`.
     ///
     /// Returns `(NONE, NONE)` if `epoch` is above the latest epoch, or the cache is empty.
     pub fn end_offset_for(&self, epoch: LeaderEpoch, log_end: Offset) -> (LeaderEpoch, Offset) {

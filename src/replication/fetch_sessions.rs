@@ -152,8 +152,8 @@ pub struct FetchSessions {
 impl FetchSessions {
     /// The maximum number of partitions across all sessions.
     ///
-    /// Kafka has no such limit, so a few clients with millions of partitions can exhaust its memory. Clients without a
-    /// session send all partitions with each request, and are still served.
+    /// Kafka has no such limit, so a few clients with millions of partitions can exhaust its memory. A client that gets
+    /// no session because of this limit is still served, but must list all its partitions in each request.
     pub const MAX_PARTITIONS: usize = 400_000;
 
     /// Returns an empty cache for `max_sessions` sessions.

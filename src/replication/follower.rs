@@ -269,8 +269,8 @@ impl Follower {
     }
 }
 
-/// Returns the offset up to which `log` and another log agree. `epoch` is the largest epoch that both can have, and
-/// ends at `end` in the other log (`getOffsetTruncationState`).
+/// Returns the offset up to which `log` and another log agree. `epoch` is the largest epoch that the two logs may have
+/// in common. It ends at `end` in the other log (`getOffsetTruncationState`).
 pub(crate) fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) -> Offset {
     if epoch == LeaderEpoch::NONE {
         return end.min(log.end());
@@ -279,7 +279,8 @@ pub(crate) fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) ->
         // This log has no end offset for `epoch`: all its epochs are older, or it has none. Fall back to `end`.
         (_, Offset::NONE) => end.min(log.end()),
         (own, ours) if own == epoch => ours.min(end).min(log.end()),
-        // This log lacks `epoch`: truncate to the end of the epoch before it. The next fetch checks that one.
+        // This log lacks `epoch`: truncate to the end of the epoch before it. The next fetch checks that earlier epoch
+        // for divergence.
         (_, ours) => ours.min(log.end()),
     }
 }

@@ -62,7 +62,7 @@ pub struct LeaderEffects {
     pub high_watermark: Option<Offset>,
     /// The ISR change to send to the controller. No further change is proposed until its [`IsrChangeResult`] arrives.
     pub isr_change: Option<IsrChange>,
-    /// A follower's log start offset changed, so the low watermark may have advanced.
+    /// True if a follower's log start offset changed, so the low watermark may have advanced.
     pub start_moved: bool,
 }
 
@@ -186,8 +186,8 @@ impl Leader {
     ///
     /// # Errors
     /// [`ErrorCode::UnknownLeaderEpoch`] if the follower is not a replica according to this broker's metadata,
-    /// [`ErrorCode::NotLeaderOrFollower`] if its broker epoch is older than the registered one. The fetch is ignored
-    /// then.
+    /// [`ErrorCode::NotLeaderOrFollower`] if its broker epoch is older than the registered one. In both cases the fetch
+    /// is ignored.
     pub fn on_follower_fetch(
         &mut self,
         fetch: FollowerFetch,
@@ -240,7 +240,7 @@ impl Leader {
         self.epoch_start
     }
 
-    /// Returns the committed ISR.
+    /// Returns the ISR that the controller has confirmed, without any change in flight.
     pub fn isr(&self) -> &[NodeId] {
         &self.isr
     }

@@ -158,7 +158,7 @@ impl Producers {
         }
         match entry {
             Some(entry) => entry.check(batch, origin)?,
-            // Require sequence 0 on a partition that never had a record, where no producer state can have expired. A
+            // If the partition never had a record, no producer state can have expired, so require sequence 0. A
             // higher sequence means that the batch overtook an earlier batch. Accepting it would make every retry of
             // the earlier batch fail (KAFKA-15591).
             None if origin == AppendOrigin::Client
@@ -270,7 +270,7 @@ impl Producers {
         self.producers.len()
     }
 
-    /// Returns true if there are no producers, and no completed transactions that are not replicated yet.
+    /// Returns true if there are no producers, and the markers of all completed transactions are replicated.
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty() && self.unreplicated.is_empty()
     }

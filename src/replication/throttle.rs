@@ -91,8 +91,8 @@ impl Throttle {
         (at > now).then_some(at)
     }
 
-    /// Returns the earliest time, not before `at`, at which `bytes` averaged since `begun` are within the quota. The
-    /// average is taken over at least one sample window.
+    /// Returns the earliest time, not before `at`, at which the average rate is within the quota, given that `bytes`
+    /// were sent since `begun`. The average is taken over at least one sample window.
     fn within(&self, bytes: i128, begun: Timestamp, at: Timestamp) -> Timestamp {
         let bound = i128::from(self.bound);
         if bytes * 1_000 <= bound * i128::from(self.sample_ms) {

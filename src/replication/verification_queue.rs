@@ -1,5 +1,5 @@
-//! Transactions pending verification by the coordinators on one broker. They are batched, with one request in flight at
-//! a time (KIP-890, `AddPartitionsToTxnManager`).
+//! Transactions that wait to be sent to one broker, whose transaction coordinators will verify them. They are batched,
+//! with one request in flight at a time (KIP-890, `AddPartitionsToTxnManager`).
 
 use std::collections::VecDeque;
 

@@ -9,7 +9,7 @@ use crate::FileSlice;
 /// The maximum total number of entries (array elements, such as topics and partitions) in the large requests in flight,
 /// across all connections. Equal to the limit for a single request.
 const MAX_ENTRIES: u32 = wire::guard::MAX_ENTRIES as u32;
-/// Requests with at most this many entries need no permit.
+/// Requests with at most this many entries do not count as large, and are admitted at once.
 const MAX_FREE_ENTRIES: usize = 1_000;
 /// Requests with more entries than this run on threads of their own: each entry takes at least a microsecond.
 pub const LONG_REQUEST_ENTRIES: usize = 250;

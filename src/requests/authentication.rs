@@ -150,7 +150,8 @@ impl Authenticator {
     /// Evaluates a token. Returns the token to send back, and the session lifetime in milliseconds, which is 0 if the
     /// session never expires or the exchange is not complete.
     async fn evaluate(&self, token: &[u8]) -> Result<(Vec<u8>, i64), String> {
-        // Taking the step out of the state is safe: the connection handles no other request meanwhile.
+        // Take the step out of the state, so that the lock is not held across the `await`. This is safe because the
+        // connection handles no other request meanwhile.
         let step = std::mem::replace(&mut self.state.lock().step, Step::Failed);
         let Step::Tokens { mechanism, mut exchange, in_requests } = step else {
             return Err("no SASL mechanism was chosen".to_owned());

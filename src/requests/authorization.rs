@@ -15,7 +15,7 @@ use wire::{Context, Session};
 /// Apache Kafka's class name for the only supported authorizer.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-/// Returns the authorizer that `authorizer.class.name` selects. `None` means that none is set and everything is
+/// Returns the authorizer that `authorizer.class.name` selects. `None` means that the key is not set, so everything is
 /// allowed.
 ///
 /// # Errors

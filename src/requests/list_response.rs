@@ -33,7 +33,8 @@ impl ListResponse {
         Self { encoder: wire::Listing::new::<T>(context, count), large: None, time_slice: TimeSlice::default() }
     }
 
-    /// Returns true if the size limit is reached: further elements must be errors.
+    /// Returns true if the size limit is reached: from then on, the caller must push only elements that report an
+    /// error.
     pub fn is_full(&self) -> bool {
         self.encoder.as_ref().is_ok_and(|encoder| encoder.len() >= MAX_BYTES)
     }

@@ -203,7 +203,7 @@ impl<'a> Search<'a> {
     /// Scans the ACLs, starting at `name` and moving to ever shorter prefixes of the resource name. Returns the first
     /// ACL that denies the operation.
     ///
-    /// An ACL for `*` does not apply to resources whose names start with `*`, as in Apache Kafka.
+    /// As in Apache Kafka, a literal ACL for `*` does not apply to longer resource names that start with `*`.
     fn scan(&mut self, acls: &'a Acls, name: &str, first_pattern: PatternType) -> Option<&'a Acl> {
         let (resource_type, resource_name) = self.resource;
         let first = |name: &str| Acl {

@@ -67,7 +67,7 @@ impl RefreshRules {
         let earliest = now.saturating_add(self.min_period_seconds.saturating_mul(1_000));
         let latest = end.saturating_sub(self.buffer_seconds.saturating_mul(1_000));
         match earliest > latest {
-            // The remaining lifetime cannot fit both the minimum period and the buffer, so ignore them.
+            // The token expires too soon for both `min_period_seconds` and `buffer_seconds`, so ignore both settings.
             true => after(now),
             false => after(token.issued_at_ms.unwrap_or(now)).clamp(earliest, latest),
         }

@@ -47,7 +47,7 @@ pub enum JaasError {
     NotTerminated,
 }
 
-/// Parses a JAAS file: the login modules of each section (`LoginContext`).
+/// Parses a JAAS file, and returns the login modules of each section (`LoginContext`).
 ///
 /// ```text
 /// KafkaServer {

@@ -67,8 +67,8 @@ use snapshots::Snapshots;
 
 /// The log of one partition. All methods take `&self` and may be called from any thread.
 ///
-/// Lock order: `flushing`, `writer`, `segments`, `epochs` or `log_end`. Only `flushing` and `writer` are held during
-/// slow disk I/O.
+/// Lock order: `flushing`, `writer`, `segments`, then `epochs` or `log_end`. Only `flushing` and `writer` are held
+/// during slow disk I/O.
 #[derive(Debug)]
 pub struct Log {
     partition_dir: Arc<PartitionDir>,
@@ -146,8 +146,8 @@ struct Writer {
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// True if the recovery point on disk must be lowered before the next roll, because it covers the active segment,
-    /// whose indexes were rebuilt and are not synced yet.
+    /// True if the recovery point on disk must be lowered before the next roll, because it marks the active segment as
+    /// flushed although that segment's rebuilt indexes are not synced yet.
     is_limited: bool,
     closed: bool,
 }
@@ -190,7 +190,8 @@ impl Log {
 
     /// The last stable offset: the high watermark, or the first unstable offset if that is lower.
     pub fn last_stable_offset(&self) -> Offset {
-        // Read the high watermark first: a transaction that begins between the two reads starts at or above it.
+        // Read the high watermark first: a transaction that begins afterwards starts at or above that offset, so
+        // missing the transaction is harmless.
         let high_watermark = self.high_watermark().0;
         let unstable = self.first_unstable.load(Ordering::Acquire).max(self.start_offset().0);
         Offset(unstable.min(high_watermark))

@@ -115,7 +115,7 @@ struct Directory {
     loaded: AtomicBool,
     /// True if logs were created or deleted since the directory was last synced.
     changed: AtomicBool,
-    /// True if a log was truncated below its cleaner checkpoint on disk.
+    /// True if a log was truncated below the offset that `cleaner-offset-checkpoint` has for it.
     cleaner_checkpoint_stale: AtomicBool,
     /// True if logs were deleted, or moved into or out of this directory: the checkpoints must be rewritten.
     checkpoints_stale: AtomicBool,
@@ -239,7 +239,7 @@ impl LogManager {
             // Nothing to do: the log has been deleted, or the broker is shutting down.
             StorageError::Closed => {}
             StorageError::Corrupt(reason) => {
-                // Log the corruption at error level only once: clients keep retrying the read.
+                // Report the corruption at error level only once: clients keep retrying the read.
                 if log.mark_corrupt() {
                     tracing::error!(
                         partition = %at, dir = %log.dir().display(), reason,

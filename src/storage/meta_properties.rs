@@ -45,7 +45,7 @@ pub enum MetaPropertiesError {
 }
 
 impl MetaProperties {
-    /// Reads the file of a directory; `None` if the directory is not formatted.
+    /// Reads `meta.properties` from `dir`. Returns `None` if the directory is not formatted.
     pub fn read(dir: &Path) -> Result<Option<Self>, MetaPropertiesError> {
         match host::fs::read_to_string(dir.join(FILE_NAME)) {
             Ok(text) => Self::parse(&text).map(Some),
@@ -54,7 +54,7 @@ impl MetaProperties {
         }
     }
 
-    /// Writes the file of a directory atomically. `now` goes into the date comment at the top, as in Java.
+    /// Writes `meta.properties` to `dir` atomically. `now` goes into the date comment at the top, as in Java.
     pub fn write(&self, dir: &Path, now: Timestamp) -> Result<(), MetaPropertiesError> {
         host::fs::write_atomically(dir.join(FILE_NAME), self.to_text(now).as_bytes())?;
         // Sync the parent too: the directory itself may have just been created.

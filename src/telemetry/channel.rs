@@ -7,7 +7,7 @@ use crate::Counter;
 pub struct ChannelMetrics {
     /// Requests that this node has sent.
     pub requests: Counter,
-    /// Responses that it has received.
+    /// Responses that this node has received.
     pub responses: Counter,
     /// The bytes of the requests.
     pub outgoing_bytes: Counter,

@@ -1,7 +1,7 @@
 //! Client telemetry (KIP-714, `ClientMetricsManager`): clients push their metrics to a broker, which reports them
 //! alongside the broker metrics. Apache Kafka discards them unless a metrics reporter plug-in is installed.
 //!
-//! 1. [`ClientTelemetry::set_subscriptions`] says which metrics clients push, and how often.
+//! 1. [`ClientTelemetry::set_subscriptions`] sets which metrics clients push, and how often.
 //! 2. [`ClientTelemetry::subscription`] responds to GetTelemetrySubscriptions, [`ClientTelemetry::push`] to PushTelemetry.
 //! 3. [`ClientTelemetry::write`] reports the metrics of the clients.
 

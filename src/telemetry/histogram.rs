@@ -66,7 +66,7 @@ impl Histogram {
             .collect();
         let total: u64 = counts.iter().sum();
         let quantile = |quantile: f64| {
-            // The rank of the quantile, at least 1.
+            // Compute the rank of the quantile, counting from 1, and find the bucket that holds that rank.
             let wanted = ((total as f64 * quantile).ceil() as u64).max(1);
             let mut seen = 0;
             let at = counts.iter().position(|count| {
@@ -90,7 +90,7 @@ impl Histogram {
     }
 }
 
-/// Returns the bucket of a duration: one for each value below 16, then 16 for each power of two.
+/// Returns the bucket of a duration. Each value below 16 has its own bucket; from there on, each power of two has 16.
 fn bucket(us: u64) -> usize {
     if us < u64::from(BUCKETS_PER_POWER) {
         return us as usize;

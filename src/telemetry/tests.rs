@@ -1,4 +1,4 @@
-//! The dashboard and the alerts in `docs/monitoring` use existing metrics.
+//! Checks that dashboards and alerts, both Strimzi's and those in `docs/monitoring`, use only metrics that exist.
 
 use std::collections::BTreeSet;
 
@@ -63,7 +63,7 @@ const DASHBOARD: &str = include_str!("../../docs/monitoring/dashboard.json");
 fn dashboards_and_alerts_of_strimzi_find_their_metrics() {
     let names: BTreeSet<String> = metrics::ALL.iter().map(|metric| metric.name(Naming::Strimzi)).collect();
     let missing: Vec<_> = STRIMZI.iter().filter(|name| !names.contains(**name)).collect();
-    assert!(missing.is_empty(), "{missing:?}");
+    assert!(missing.is_empty(), "these metrics should exist: {missing:?}");
 }
 
 #[test]
@@ -81,6 +81,6 @@ fn dashboard_and_alerts_use_existing_metrics() {
             words.filter(|word| ["kafka_", "process_", "ottla_"].iter().any(|it| word.starts_with(it))).collect();
         assert!(used.len() > 8, "{used:?}");
         let unknown: Vec<_> = used.iter().filter(|name| !known.contains(**name)).collect();
-        assert!(unknown.is_empty(), "{unknown:?}");
+        assert!(unknown.is_empty(), "these metrics should exist: {unknown:?}");
     }
 }

@@ -76,8 +76,8 @@ impl BrokerTopicMetrics {
         topics.present.entry(topic.to_owned()).or_default().clone()
     }
 
-    /// Returns the counters of each topic, and their sums. Topics without a partition here are dropped, but remain in
-    /// the sums, so that the sums never decrease.
+    /// Returns the counters of each topic, and their sums. Topics that no longer have a partition on this broker are
+    /// dropped, but still count towards the sums, which therefore never decrease.
     pub fn collect(&self) -> (Vec<(String, Arc<TopicMetrics>)>, TopicMetrics) {
         let mut guard = self.topics.lock();
         let Topics { present, ended } = &mut *guard;

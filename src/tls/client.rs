@@ -1,4 +1,4 @@
-//! The client's side: connections to the listeners of other nodes.
+//! The client side of TLS, for connections to the listeners of other nodes.
 
 use std::io;
 use std::sync::Arc;

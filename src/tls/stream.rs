@@ -120,8 +120,8 @@ impl TlsSession {
 }
 
 impl ReadHalf {
-    /// Waits until the stream is readable, so that an idle connection needs no buffer. May return spuriously;
-    /// cancel-safe.
+    /// Waits until the stream is readable, so that the caller needs no buffer while the connection is idle. May return
+    /// spuriously; cancel-safe.
     pub async fn readable(&self) -> io::Result<()> {
         if self.decrypted == 0 && !self.has_ended { self.socket.readable().await } else { Ok(()) }
     }
@@ -230,7 +230,7 @@ impl WriteHalf {
         // Skip the alert if a write is in progress: the peer cannot parse an alert that follows a partial record.
         if let Ok(_sending) = self.0.sending.try_lock() {
             self.0.tls.lock().send_close_notify();
-            // Best effort, without blocking: the connection is closing anyway.
+            // Try one non-blocking write and ignore any error: the connection is closing anyway.
             if let Ok(encrypted) = self.0.take_encrypted() {
                 let _ = self.0.socket.try_write(&encrypted);
             }

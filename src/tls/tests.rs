@@ -189,7 +189,8 @@ async fn a_changed_certificate_is_used_without_a_restart() {
     assert_eq!(shown().await.unwrap(), old);
     let new = write_certificate(&server_file, "broker");
     assert_eq!(shown().await.unwrap(), new);
-    // A changed subject is rejected: the server keeps its previous certificate, which the client no longer trusts.
+    // Change the subject. The server should reject the new certificate and keep the previous one. The handshake then
+    // fails, because the client trusts only the new one.
     write_certificate(&server_file, "somebody else");
     assert!(shown().await.is_err());
 }

@@ -160,7 +160,8 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
         use CertificateError::{NotValidForName, NotValidForNameContext};
         let needs_alt_name = || self.checks_names && !self.matches_common_name(certificate, intermediates, name);
         match self.chains.verify_server_cert(certificate, intermediates, name, ocsp_response, now) {
-            // Safe to accept: the name is checked after the chain, so a name error means that the chain is valid.
+            // Ignore a name error if host name verification is off or the common name matches. rustls checks the name
+            // after the chain, so the chain is known to be valid.
             Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) if !needs_alt_name() => {
                 Ok(ServerCertVerified::assertion())
             }

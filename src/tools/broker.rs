@@ -126,7 +126,7 @@ async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &Exec
     let mut others = partition::brokers(cluster).await?;
     others.retain(|id, _| !drained.contains(id));
     let all = state::read(cluster, None).await?;
-    // Includes partitions that an earlier reassignment is still moving off these brokers.
+    // Select every partition with a replica on these brokers, even if an earlier reassignment is already moving it.
     let is_affected = |it: &&state::PartitionState| it.replicas.iter().any(|id| drained.contains(id));
     let affected: Vec<state::PartitionState> = all.iter().filter(is_affected).cloned().collect();
     let plan = partition::relocate(&affected, &all, &others, &drained, None).map_err(ToolError::Usage)?;

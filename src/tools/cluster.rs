@@ -82,7 +82,8 @@ impl Cluster {
     pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
         match call(&mut self.bootstrap, request).await {
             Err(error @ ToolError::Connection(_)) => {
-                // Reconnect after a timeout too: later requests would have to wait for the missing response.
+                // Reconnect after a timeout too: on the old connection, later requests would queue behind the
+                // unanswered one. Retry the request only if the connection broke.
                 let is_broken = self.bootstrap.is_broken();
                 let brokers = self.brokers.values().map(|(host, port)| format!("{host}:{port}"));
                 let addresses: Vec<String> = self.addresses.iter().cloned().chain(brokers).collect();

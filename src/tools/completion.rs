@@ -35,7 +35,7 @@ impl CompletionArgs {
         let shells = Shells::builtins();
         let mut out = std::io::stdout().lock();
         let written = shells.completer(&self.shell).map(|shell| {
-            // The three names are for the shell function, the command to complete, and the program to call.
+            // Pass "ottla" as the name of the shell function, of the command to complete, and of the program to call.
             shell.write_registration(VARIABLE, "ottla", "ottla", "ottla", &mut out)
         });
         ExitCode::from(u8::from(!matches!(written, Some(Ok(())))))

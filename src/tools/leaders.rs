@@ -145,7 +145,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
         for (leader, partitions) in by_leader {
             let response = match cluster.call_broker(leader, &request(by_topic(&partitions))).await {
                 Ok(response) => response,
-                // Retry: a new leader may be elected soon.
+                // The leader is unreachable. Retry its partitions, because a new leader may be elected soon.
                 Err(ToolError::Connection(_)) if monotonic() < deadline => {
                     missing.extend(partitions);
                     continue;

@@ -144,7 +144,7 @@ async fn list(cluster: &mut Cluster, entity: &EntityArgs) -> Result<Report, Tool
 /// Returns the quotas of this entity and, unless `is_strict`, those of more specific entities.
 async fn read(cluster: &mut Cluster, entity: &EntityArgs, is_strict: bool) -> Result<Vec<ListedQuota>, ToolError> {
     let component = |(kind, name): (&str, Option<&str>)| {
-        // Match type 0 is an exact name, 1 is the default entity.
+        // Use match type 0 (exact name) if there is a name, and 1 (default entity) otherwise.
         let data = ComponentData::default().with_entity_type(string(kind));
         data.with_match_type(i8::from(name.is_none())).with_match(name.map(string))
     };

@@ -140,7 +140,7 @@ async fn delete(
     users: &[String],
     mechanism: Option<ScramMechanism>,
 ) -> Result<Report, ToolError> {
-    // A request may name each user only once, so each mechanism needs its own request.
+    // A request may name each user only once, so build a separate request for each mechanism.
     let mut requests = BTreeMap::<i8, AlterUserScramCredentialsRequest>::new();
     for user in read(cluster, users).await? {
         if mechanism.is_none_or(|mechanism| mechanism as i8 == user.id) {

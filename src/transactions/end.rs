@@ -66,8 +66,8 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
 /// Validates a request under transaction version 2, which bumps the epoch with each transaction. A client that retries
 /// after a lost response sends the previous epoch.
 ///
-/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS, before its producer is checked. The
-/// request may already be ending the next, empty transaction, with a producer id that becomes valid only once the
+/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. Its producer is not checked, because
+/// the request may already be ending the next, empty transaction, with a producer id that becomes valid only once the
 /// markers are written.
 ///
 /// If no transaction is open, the result depends on the state and on the request:

@@ -25,7 +25,7 @@ pub enum Event {
     MarkersWritten(MarkerResults),
     /// The configuration has changed.
     Settings(Settings),
-    /// The coordinator's partition of the transactions topic has been loaded. Sent once, before any request.
+    /// The coordinator's partition of `__transaction_state` has been loaded. Sent once, before any request.
     Loaded,
     /// The deadline returned by [`crate::Transactions::next_deadline`] has passed.
     Tick,
@@ -121,7 +121,7 @@ pub enum Response {
     List(State),
 }
 
-/// Work that the caller carries out once the records produced by the same event are committed.
+/// Work that the caller carries out once the records produced by the same event are replicated.
 #[derive(Clone, Debug)]
 pub enum Effect {
     /// Send a response.

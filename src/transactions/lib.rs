@@ -13,8 +13,9 @@
 //! 5. After each event, ask [`Transactions::next_deadline`] when the next [`Event::Tick`] is due.
 //! 6. Send [`Event::Expire`] periodically.
 //!
-//! [`TransactionState`] shows the states of a transaction and their transitions. The commit point of a transaction is
-//! the commit of its `PrepareCommit` record: from then on every partition gets its marker, despite any failure.
+//! [`TransactionState`] shows the states of a transaction and their transitions. A transaction is certain to commit
+//! once its `PrepareCommit` record is below the high watermark: from then on every partition gets its marker, despite
+//! any failure.
 //!
 //! Architecture invariant: an event changes each transactional id at most once, because the event's records change the
 //! [`State`] only after the event.
@@ -176,7 +177,8 @@ impl Machine for Transactions {
             }
             Event::Settings(settings) => self.settings = settings,
             Event::Loaded => {
-                // Markers cannot be undone, so send them only after all loaded records are committed.
+                // Markers cannot be undone, so use `Scope::All` to hold them back until all loaded records are below
+                // the high watermark.
                 scope = Scope::All;
                 self.on_loaded(state, &mut out);
             }
@@ -203,8 +205,8 @@ impl Machine for Transactions {
                 _ => self.timers.cancel(id),
             }
         }
-        // Fail the requests that wait for producer ids: the allocation may have been dropped with the rejected
-        // decision.
+        // Fail the requests that wait for producer ids: `Effect::AllocateProducerIds` may have been dropped along with
+        // the rejected records.
         self.next_allocation = Timestamp::NONE;
         let unavailable = ErrorCode::CoordinatorNotAvailable;
         let respond = |(to, request)| Effect::Response { to, body: error_response(&request, unavailable) };
@@ -215,8 +217,9 @@ impl Machine for Transactions {
         matches!(event, Event::Request { request: Request::Describe(_) | Request::List, .. })
     }
 
-    /// Responses wait until an earlier coordinator's records for the same transactional id are committed. This way, a
-    /// partition that was confirmed as part of a transaction gets its marker even after another failover.
+    /// Responses wait until an earlier coordinator's records for the same transactional id are below the high
+    /// watermark. This way, a partition that was confirmed as part of a transaction gets its marker even after another
+    /// failover.
     fn record_scope(record: &Record) -> Scope {
         scope_of(&record.id)
     }

@@ -10,9 +10,9 @@ use crate::{Decision, Partitions, State, Transaction, TransactionState, Transact
 impl Transactions {
     /// Adds partitions to a transaction. Adding the first partition starts the transaction and its timeout.
     ///
-    /// While the previous transaction's markers are being written, every request gets CONCURRENT_TRANSACTIONS, before
-    /// its producer is checked: after epoch exhaustion, the new producer id becomes valid only once the markers are
-    /// written.
+    /// While the previous transaction's markers are being written, every request gets CONCURRENT_TRANSACTIONS. This
+    /// check precedes the producer id check because, after epoch exhaustion, the new producer id becomes valid only
+    /// once the markers are written.
     pub(crate) fn add_partitions(&mut self, state: &State, request: Partitions, out: &mut Decision) -> ErrorCode {
         if state.get(&request.id).is_some_and(|transaction| transaction.state.is_prepared()) {
             return ErrorCode::ConcurrentTransactions;

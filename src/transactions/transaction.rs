@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicPartition};
 
-/// The state of a transaction. The discriminants are the values stored in the log.
+/// The state of a transaction. The discriminants are the values stored in `__transaction_state`.
 ///
 /// ```text
 ///               AddPartitionsToTxn                EndTxn, timeout            markers written
@@ -224,7 +224,7 @@ impl Transaction {
         }
     }
 
-    /// Aborts the transaction with the next epoch, which fences the producer.
+    /// Returns the `PrepareAbort` state with a bumped epoch, which fences the producer.
     pub(crate) fn fenced(&self, version: TransactionVersion, next: Option<ProducerId>, now: Timestamp) -> Self {
         match version {
             TransactionVersion::V2 => self.prepared(false, version, next, now),

@@ -110,5 +110,5 @@ async fn a_client_that_sends_nothing_is_disconnected() {
     let (started, mut stream) = (monotonic(), std::pin::pin!(stream.into_io()));
     let mut response = Vec::new();
     stream.read_to_end(&mut response).await.unwrap();
-    assert!(started.elapsed_ms() <= 11_000, "closing should take at most 11 s, took {} ms", started.elapsed_ms());
+    assert!(started.elapsed_ms() <= 11_000, "the server should hang up in 11 s, took {} ms", started.elapsed_ms());
 }

@@ -54,7 +54,8 @@ mod tests {
         let request = BrokerHeartbeatRequest { cordoned_log_dirs: Some(vec![dir]), ..Default::default() };
         let mut bytes = BytesMut::new();
         request.encode(&mut bytes, 2).unwrap();
-        // Broker, epoch, offset, want_fence, want_shut_down; one tagged field: tag 1, 17 bytes, one directory.
+        // The expected bytes before the directory id: broker id, broker epoch, metadata offset, want_fence and
+        // want_shut_down, then the start of one tagged field (tag 1, 17 bytes, an array of one element).
         let head = [&[0; 4][..], &[0xff; 8], &[0; 8], &[0, 0, 1, 1, 17, 2]].concat();
         assert_eq!(bytes[..], [&head, dir.as_bytes().as_slice()].concat());
         assert_eq!(BrokerHeartbeatRequest::decode(&mut bytes.freeze(), 2).unwrap(), request);

@@ -54,7 +54,7 @@ impl ClientRequest for ListConfigResourcesRequest {
     const VERSION: i16 = 0;
     const RESPONSE_SHAPE: &'static Shape = &tool_response_shapes::ListConfigResources;
 
-    /// Prefers v1, because v0, the only one in Apache Kafka 4.0, lists only client metrics resources.
+    /// Prefers v1, because v0 lists only client metrics resources. Apache Kafka 4.0 does not support v1.
     fn version(&self) -> i16 {
         1
     }
@@ -153,7 +153,7 @@ pub enum InvalidResponse {
     Content(String),
 }
 
-/// Returns a request as a complete frame, length prefix included.
+/// Encodes a request as a complete frame, length prefix included.
 ///
 /// # Errors
 /// A field is set that the version does not have.
@@ -283,7 +283,7 @@ mod tests {
         for cut in 0..frame.len() {
             assert!(
                 decode_response::<FetchSnapshotRequest>(frame.slice(..cut), FetchSnapshotRequest::VERSION, 7).is_err(),
-                "{cut} bytes"
+                "a response truncated to {cut} bytes should be rejected"
             );
         }
     }
@@ -298,7 +298,7 @@ mod tests {
         for cut in 0..frame.len() {
             assert!(
                 decode_response::<FetchRequest>(frame.slice(..cut), FetchRequest::VERSION, 7).is_err(),
-                "{cut} bytes"
+                "a response truncated to {cut} bytes should be rejected"
             );
         }
         // A frame of a few bytes that claims to hold about 2^31 topics.

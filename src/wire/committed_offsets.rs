@@ -1,5 +1,5 @@
 //! OffsetCommit and OffsetFetch. The codec (`kafka-protocol`) does not yet support v10 requests, which identify topics
-//! by id (KIP-848).
+//! by id (KIP-848), so this module encodes and decodes that version itself.
 
 use anyhow::Result;
 use bytes::{Bytes, BytesMut};

@@ -1,4 +1,4 @@
-//! The context of a request (Kafka's `RequestContext`): the session of its client, and what the client's version
+//! The context of a request (Kafka's `RequestContext`): the session of its client, and what the request's API version
 //! supports. Handlers never see the version itself. In the method docs, an API version in parentheses is usually the
 //! first version with that behavior.
 
@@ -244,7 +244,7 @@ impl Context {
         self.version() >= 3
     }
 
-    /// ListOffsets: returns whether this special (negative) timestamp exists in the client's version.
+    /// ListOffsets: returns whether this special (negative) timestamp exists in the request's version.
     pub fn knows_special_time(&self, timestamp: i64) -> bool {
         let since = match timestamp {
             0.. | -2..=-1 => 0,

@@ -43,7 +43,8 @@ pub struct Partition<S> {
     pub last_stable_offset: Offset,
     /// The log start offset, -1 if unknown.
     pub log_start_offset: Offset,
-    /// The largest epoch and its end offset at which the follower's log may still agree with the leader's (KIP-595).
+    /// The latest epoch in which the follower's log may still match the leader's, and that epoch's end offset
+    /// (KIP-595).
     pub diverging: Option<(LeaderEpoch, Offset)>,
     /// The current leader, sent with errors about leadership (KIP-951).
     pub current_leader: Option<(NodeId, LeaderEpoch)>,
@@ -96,7 +97,7 @@ pub fn encode<S: Slice>(context: &Context, response: Response<S>) -> Vec<Chunk<S
     };
     out.bytes.put_i32(0); // Placeholder for the frame length, which `finish` fills in.
     out.bytes.put_i32(context.correlation_id());
-    out.tags(0); // The header's tagged fields: the header is flexible whenever the body is.
+    out.tags(0); // The header's tagged fields. `tags` works here too: the header is flexible whenever the body is.
     out.bytes.put_i32(0); // Throttle time.
     if out.version >= 7 {
         out.error(response.error);

@@ -159,7 +159,7 @@ pub fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<usize, Malforme
     if walk.repeated_bytes > MAX_REPEATED_BYTES { Err(Malformed::Repeated) } else { Ok(walk.entries) }
 }
 
-/// Checks the body of a response. Its entries are not limited, because their number grows with the cluster.
+/// Checks the body of a response. The number of entries is not limited, because it grows with the cluster.
 pub(crate) fn check_response(shape: &Shape, version: i16, body: &[u8]) -> Result<(), Malformed> {
     let mut walk = Walk { is_request: false, ..Walk::new(shape, version, body) };
     walk.group(shape.fields)
@@ -171,7 +171,7 @@ struct Walk<'a> {
     version: i16,
     flexible: bool,
     entries: usize,
-    /// The total so far that [`MAX_REPEATED_BYTES`] limits.
+    /// The size of the strings so far, each counted once per entry that it applies to; see [`MAX_REPEATED_BYTES`].
     repeated_bytes: usize,
     /// True if [`MAX_ENTRIES`] and [`MAX_STRING`] apply.
     is_request: bool,

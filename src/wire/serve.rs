@@ -145,8 +145,8 @@ pub enum InvalidRequest {
     NotServed,
 }
 
-/// Decodes `body`, passes it to the handler, and encodes the response. `newest_layout` is the newest version that the
-/// codec supports; later ones have the same layout.
+/// Decodes `body`, passes it to the handler, and encodes the response. `newest_layout` is the newest API version that
+/// `kafka_protocol` supports; later versions have the same layout.
 pub async fn serve<R, B>(
     broker: &B,
     context: Context,

@@ -13,8 +13,8 @@ use model::{KafkaPrincipal, SecurityProtocol, cut};
 /// The name and the version of a client's software are each truncated to this many bytes.
 const MAX_SOFTWARE: usize = 200;
 
-/// The client of a connection. Authentication does not modify a session: it installs a clone with the new principal,
-/// and requests in flight keep the old session.
+/// What is known about a connection's client. Authentication does not modify a session: it installs a clone with the
+/// new principal, and requests in flight keep the old session.
 #[derive(Clone, Debug)]
 pub struct Session {
     /// The address of the client.

@@ -131,9 +131,9 @@ fn varint(frame: &mut Bytes) -> Result<u32, HeaderError> {
 /// Declares the APIs of a node: one row per API with its versions.
 ///
 /// Both `APIS` (for ApiVersions) and `dispatch` are generated from these rows, so advertising an API without a handler
-/// is a compile error. `as N` names the newest version that the codec supports, for APIs whose later versions change
-/// only semantics, not layout. `throttle time` is followed by the function that sets `throttle_time_ms`, for response
-/// types without such a top-level field.
+/// is a compile error. `as N` names the newest version that the codec (`kafka-protocol`) supports, for APIs whose later
+/// versions change only semantics, not layout. `throttle time` is followed by the function that sets
+/// `throttle_time_ms`, for response types without such a top-level field.
 #[macro_export]
 macro_rules! apis {
     (@throttle_time $request:ty,) => {

@@ -186,7 +186,7 @@ mod tests {
                 response = ready(later);
             }
             let EncodedResponse::Throttled(chunks, TIME) = response else { panic!("v{version}: wrong throttle time") };
-            let [Chunk::Bytes(frame)] = &chunks[..] else { panic!("v{version}: not a single in-memory chunk") };
+            let [Chunk::Bytes(frame)] = &chunks[..] else { panic!("v{version}: expected one in-memory chunk") };
             let mut frame: Bytes = frame.slice(4..);
             ResponseHeader::decode(&mut frame, R::Response::header_version(version)).unwrap();
             let response = R::Response::decode(&mut frame, version).unwrap();

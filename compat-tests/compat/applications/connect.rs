@@ -36,7 +36,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         format!("config.storage.topic=connect-configs-{id}\nconfig.storage.replication.factor=1"),
         format!("offset.storage.topic=connect-offsets-{id}\noffset.storage.replication.factor=1"),
         format!("status.storage.topic=connect-status-{id}\nstatus.storage.replication.factor=1"),
-        // Short timeouts, so that the killed worker's tasks are reassigned quickly.
+        // Use short timeouts, so that the killed worker's tasks are reassigned quickly.
         "session.timeout.ms=6000\nheartbeat.interval.ms=1000\nscheduled.rebalance.max.delay.ms=0\n".to_owned(),
     ];
     std::fs::write(dir.join("worker.properties"), config.join("\n"))?;
@@ -49,7 +49,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     output::wait_for(address, &topic, LINES, || worker.ensure_running())?;
     worker.terminate(STOP_TIMEOUT)?;
     output::check_numbers(address, &topic, 1, LINES)?;
-    Ok(format!("{copied} lines copied before the worker was killed, {} after it", LINES - copied))
+    Ok(format!("{copied} lines were copied before the worker was killed, and {} afterwards", LINES - copied))
 }
 
 fn start(dir: &Path, name: &str) -> Result<Process> {

@@ -44,5 +44,5 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         Ok(())
     })?;
     output::check_numbers(&addresses, "copy", PARTITIONS, records)?;
-    Ok(format!("{records} records copied in each of {PARTITIONS} partitions, {kills} kills of brokers"))
+    Ok(format!("copied {records} records in each of {PARTITIONS} partitions; killed a broker {kills} times"))
 }

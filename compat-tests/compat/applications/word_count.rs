@@ -43,7 +43,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let ((expected, third), kills) = kills::during(&mut nodes, || {
         let mut load = Load::start(&addresses, &dir)?;
         load.write_for(length / 2)?;
-        // The killed instance's tasks move to the other instances, which restore their state from the changelog.
+        // Kill one instance and start another, so that tasks must move and restore their state from the changelog.
         second.kill();
         let third = instance("third")?;
         load.write_for(length / 2)?;
@@ -60,10 +60,10 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     for record in output::committed(&addresses, "counts")? {
         let count = counts.entry(record.key.clone()).or_default();
         *count += 1;
-        ensure!(record.value == count.to_string(), "wrong count after {}: {record:?}", *count - 1);
+        ensure!(record.value == count.to_string(), "the count that follows {} is wrong: {record:?}", *count - 1);
     }
     ensure!(counts == expected, "counted {counts:?} instead of {expected:?}");
-    Ok(format!("{total} words counted, {kills} kills of brokers"))
+    Ok(format!("counted {total} words while brokers were killed {kills} times"))
 }
 
 /// Starts an instance with an empty state directory.

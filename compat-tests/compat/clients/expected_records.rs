@@ -28,7 +28,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
     let check_only = |partition, expected: &[Expected]| check_only(stored, partition, expected);
     match scenario {
         "headers" => {
-            // Expect no zero byte from kcat: it takes headers from its command line, which cannot contain one.
+            // Expect no zero byte from kcat: it takes headers from its command line, where zero bytes are impossible.
             let bytes: &'static [u8] = if client.name == "kcat" { &[0xff, 0x80] } else { &[0, 0xff, 0x80] };
             let headers: [(_, &[u8]); 4] = [("a", b"1"), ("b", b"two"), ("bytes", bytes), ("empty", b"")];
             let with = |it| Expected { headers: headers.into(), ..it };
@@ -68,7 +68,7 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
             check_only(0, &numbered(0..10_000))?;
             codec(stored, 0, "gzip")?;
             let starts = stored.iter().flatten().any(|batch| batch.base == 5003);
-            ensure!(!starts, "a batch starts at offset 5003, so the client did not read from the middle of one");
+            ensure!(!starts, "a batch starts at offset 5003, so the client's read did not start inside a batch");
             Ok(())
         }
         "idempotent" => {

@@ -34,10 +34,10 @@ type Position = (i32, i64);
 pub struct GroupScenario<'a> {
     pub address: &'a str,
     pub topic: &'a str,
-    /// `group` or `group-848`.
+    /// `group` for the classic protocol, or `group-848` for the consumer protocol (KIP-848).
     pub scenario: &'a str,
     pub folder: &'a std::path::Path,
-    /// Stops the load while a member leaves.
+    /// True if the background producer is paused while the first member leaves.
     pub without_load: bool,
 }
 
@@ -45,7 +45,8 @@ impl GroupScenario<'_> {
     /// Runs the scenario with members that are instances of this client program.
     ///
     /// # Errors
-    /// An assignment is wrong, a record is lost or read again, or a step times out.
+    /// An assignment is wrong, a record is lost, the third member does not resume at the committed offsets, or a step
+    /// times out.
     pub fn run(&self, program: impl Fn() -> Result<Command>) -> Result<String> {
         let member = |name| Program::start(program()?, &[self.address, self.topic, self.scenario], self.folder, name);
         let mut connection = Connection::open(self.address)?;
@@ -89,7 +90,7 @@ impl GroupScenario<'_> {
         let expected: Vec<Position> = (0..).zip(ends).collect();
         ensure!(read_by_third == expected, "the third member read {read_by_third:?}, not {expected:?}");
         let twice = read_by_first.len() + read_by_second.len() - all.len();
-        Ok(format!("{} records, {twice} read twice", all.len()))
+        Ok(format!("read {} records, {twice} of them twice", all.len()))
     }
 
     /// Waits until the group is stable and its members have the `expected` numbers of partitions, with no partition
@@ -198,8 +199,8 @@ fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
     }
 }
 
-/// Parses a member's output lines: partition, offset and value. Verifies that each value encodes the same partition and
-/// offset.
+/// Parses a member's output lines: partition, offset and value. Verifies that each value encodes the partition and
+/// offset at which it was read.
 fn positions(lines: &[String]) -> Result<Vec<Position>> {
     let position = |line: &String| {
         let mut words = line.split(' ');

@@ -31,13 +31,14 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
 
     let since = Stopwatch::start();
     let active = active(&nodes)?;
-    // An error is tolerated: on a slow machine, creating the logs may take longer than the request timeout.
+    // Carry on after an error, and check the metadata instead: on a slow machine, creating the logs may take longer
+    // than the request timeout.
     let result = state::create(&mut open(&nodes, active)?, LARGE, partitions);
     let created = since.elapsed();
     until(&nodes, "every node has the topic's metadata", |all| of(all, LARGE).count() == partitions as usize)
         .with_context(|| format!("CreateTopics: {result:?}"))?;
     let visible = since.elapsed();
-    // Look up the active controller again: if log creation took minutes, it may have been replaced meanwhile.
+    // Look up the active controller again: another one may have been elected while the logs were being created.
     let (before, active) = (active, self::active(&nodes)?);
     let stayed = if before == active { "stayed" } else { "changed" };
 
@@ -64,7 +65,8 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
         nodes.kill(id)?;
     }
     Ok(format!(
-        "up in {} ms; {partitions} partitions created in {} ms and visible on all nodes in {} ms, the active controller {stayed}; after a kill \
+        "the cluster started in {} ms; {partitions} partitions were created in {} ms and visible on all nodes in \
+         {} ms; the active controller {stayed}; after it was killed, \
          a topic could be created in {} ms, and all partitions had leaders in {} ms",
         started.as_millis(),
         created.as_millis(),

@@ -1,7 +1,7 @@
 //! The Java client produces to newly created topics on a three-node cluster. Every record must be acknowledged.
 //!
-//! A broker may get a partition's metadata later than the client does. The producer's second batch may then reach the
-//! partition before the first (KAFKA-15591).
+//! A broker may get a partition's metadata later than the client does. The broker may then reject the producer's first
+//! batch but accept the second (KAFKA-15591).
 
 use std::path::Path;
 
@@ -29,5 +29,5 @@ pub fn acknowledged(kind: Kind, dir: &Path, runs: usize) -> Result<String> {
     }
     nodes.check_health()?;
     results.dedup();
-    Ok(format!("{runs} times: {}", results.join(", ")))
+    Ok(format!("ran {runs} times: {}", results.join(", ")))
 }

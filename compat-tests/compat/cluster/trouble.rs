@@ -1,5 +1,6 @@
-//! Groups while `__consumer_offsets` cannot be replicated: one follower is frozen, then the ISR is below its minimum.
-//! Reads return at once, commits fail promptly, members stay in the group, and commits succeed again afterwards.
+//! Checks how groups behave while `__consumer_offsets` cannot be replicated: one follower is frozen, then the ISR is
+//! below its minimum. Reads return at once, commits fail promptly, members stay in the group, and commits succeed again
+//! afterwards.
 
 use std::path::Path;
 use std::time::Duration;
@@ -51,7 +52,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<String> {
     let frozen = test.freeze_follower()?;
     let below_min_isr = test.go_below_min_isr()?;
     let (joined, slowest) = (test.member.joins, test.slowest);
-    ensure!(joined == 1, "the member had to join {joined} times");
+    ensure!(joined == 1, "the member joined {joined} times instead of once");
     nodes.check_health()?;
     Ok(format!(
         "commits failed after {} ms with one follower frozen, after {} ms below the minimum ISR; reads took {} ms at most",
@@ -163,7 +164,7 @@ impl TroubleTest<'_> {
     fn all_in_sync(&self) -> Result<()> {
         let since = Stopwatch::start();
         while state::partitions(&mut self.coordinator()?)?.values().any(|it| it.in_sync.len() < 3) {
-            ensure!(since.left_of(TIMEOUT).is_some(), "not all replicas are in sync again");
+            ensure!(since.left_of(TIMEOUT).is_some(), "some replicas did not rejoin the ISR in time");
             pause::short();
         }
         Ok(())
@@ -177,7 +178,7 @@ fn read(connection: &mut Connection) -> Result<Duration> {
     let mut check = |what: &str, code: i16, expected: i16| {
         slowest = slowest.max(last.elapsed());
         last = Stopwatch::start();
-        ensure!(code == expected, "{what} returned error {code}");
+        ensure!(code == expected, "{what} returned the unexpected error code {code}");
         Ok(())
     };
     let fetch = OffsetFetchRequest::default().with_group_id(admin::group(GROUP)).with_topics(None);

@@ -35,7 +35,7 @@ pub fn wait_cleaned(log_dir: &Path, expected: &[(&str, i64)]) -> Result<()> {
             return Ok(());
         }
         if since.left_of(TIMEOUT).is_none() {
-            bail!("not compacted: expected {expected:?}, found {found:?}");
+            bail!("compaction timed out: expected the cleaner offsets {expected:?}, found {found:?}");
         }
         pause::short();
     }

@@ -15,7 +15,7 @@ use crate::pause;
 use crate::raw::record::Codec;
 use crate::raw::{Connection, admin, reader};
 
-/// Distinct keys. Each is written once, and every fourth a second time.
+/// The number of distinct keys. Each is written once, and every fourth a second time.
 const KEYS: u64 = 1_000_000;
 const MAP_MIB: u64 = 4;
 /// Allowed growth of resident memory: the map, and what the allocator keeps for each thread that takes part in the
@@ -43,7 +43,7 @@ pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
     while !passes.contains(&end) {
         peak = peak.max(broker.process().resident_kib()?.0);
         passes.extend(cleaner_offsets(&log_dir).unwrap_or_default().into_values());
-        ensure!(since.left_of(TIMEOUT).is_some(), "compacted up to {:?} of {end} after {TIMEOUT:?}", passes.last());
+        ensure!(since.left_of(TIMEOUT).is_some(), "compacted only to {:?} of {end} in {TIMEOUT:?}", passes.last());
         pause::short();
     }
     let took = since.elapsed();
@@ -51,7 +51,7 @@ pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
     passes.remove(&0);
     let growth_mib = peak.saturating_sub(before) / 1024;
     let fits = (MAP_MIB << 20) / 24 * 9 / 10;
-    ensure!(passes.len() as u64 >= KEYS / fits, "too few passes for {} keys ({}): {passes:?}", KEYS, passes.len());
+    ensure!(passes.len() as u64 >= KEYS / fits, "{} keys took only {} passes: {passes:?}", KEYS, passes.len());
     ensure!(
         kind == Kind::Kafka || growth_mib <= MAX_GROWTH_MIB,
         "resident memory grew by {growth_mib} MiB, but the limit is {MAX_GROWTH_MIB} MiB"
@@ -61,5 +61,5 @@ pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
         keys.extend(batch.records.into_iter().filter_map(|record| record.key));
     }
     ensure!(keys.len() as u64 == KEYS, "{} of {KEYS} keys are left", keys.len());
-    Ok(format!("{} passes in {:.1} s, {growth_mib} MiB more than before", passes.len(), took.as_secs_f64()))
+    Ok(format!("{} passes took {:.1} s; memory grew by {growth_mib} MiB", passes.len(), took.as_secs_f64()))
 }

@@ -51,7 +51,7 @@ pub fn beside(kind: Kind, dir: &Path) -> Result<String> {
         run_loads(&mut loads, &address, &[1; PRODUCERS], &stop, |stop| {
             let since = Stopwatch::start();
             while passes.len() < PASSES && since.left_of(TIMEOUT).is_some() && !stop.load(Ordering::Relaxed) {
-                // Each new offset in the cleaner checkpoint counts as a compaction. Ignore errors: the file may be
+                // Count each new offset in the cleaner checkpoint file as a compaction. Ignore errors: the file may be
                 // replaced while it is read.
                 passes.extend(cleaner_offsets(&log_dir).unwrap_or_default());
                 pause::short();
@@ -64,7 +64,7 @@ pub fn beside(kind: Kind, dir: &Path) -> Result<String> {
     ensure!(faults.is_empty(), "{}", faults.join("; "));
     ensure!(passes.len() >= PASSES, "only {} compactions ran during the reads", passes.len());
     let records: u64 = loads.iter().map(Load::acknowledged).sum();
-    Ok(format!("{} reads beside {} compactions of {records} records", reads.load(Ordering::Relaxed), passes.len()))
+    Ok(format!("{} reads ran during {} compactions of {records} records", reads.load(Ordering::Relaxed), passes.len()))
 }
 
 fn read_until_stopped(

@@ -13,8 +13,8 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord, encode_batch};
 use crate::raw::transaction::TransactionalProducer;
 use crate::raw::{Connection, admin, frames};
 
-/// Timestamp increment, large enough to roll a segment. Record timestamps are in the near future, because transaction
-/// markers get the broker's current time.
+/// Timestamp increment, large enough to roll a segment. Record timestamps start at the current time and run into the
+/// future. Transaction markers get the broker's current time, and would roll segments if the records were older.
 const STEP_MS: i64 = 120_000;
 const TOPICS: [&str; 2] = ["ended", "open"];
 
@@ -136,8 +136,8 @@ fn write(to: &mut Writer) -> Result<i64> {
     Ok(first_open)
 }
 
-/// Runs the cleaner repeatedly. One pass gives a delete horizon to markers without remaining records, and the next one
-/// removes them.
+/// Runs the cleaner repeatedly. One pass sets a delete horizon on each marker whose transaction has no records left,
+/// and the next pass removes that marker.
 fn compact(node: &Node, kind: Kind, start: i64, first_open: i64) -> Result<String> {
     let broker = node.start(kind)?;
     let log_dir = node.log_dirs().into_iter().next().context("no log directory")?;
@@ -177,7 +177,7 @@ fn compact(node: &Node, kind: Kind, start: i64, first_open: i64) -> Result<Strin
         }
         to.plain("ended", 4 + 2 * number, "y=1 m=2")?;
         to.plain("ended", 5 + 2 * number, "z=1")?;
-        // Wait until the delete horizons of this pass have expired, so that the next pass removes those markers.
+        // Wait until the delete horizons set in this pass have expired, so that the next pass can remove their markers.
         pause::until(Stopwatch::start(), std::time::Duration::from_millis(20));
     }
     broker.stop()?;

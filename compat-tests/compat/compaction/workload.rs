@@ -125,8 +125,8 @@ impl Workload {
             BatchSpec("keys", 20, Codec::Lz4, None, "p=3 q=3 r=2 s=2 t=2 gone-"),
             BatchSpec("lag", 0, Codec::None, None, "a=1 b=1"),
             BatchSpec("lag", 10, Codec::Gzip, None, "a=2 c=1"),
-            // These records are less than an hour old: they and all later ones must not be compacted, however old the
-            // later ones are.
+            // Write records that are less than an hour old, and so within `min.compaction.lag.ms`. Compaction must stop
+            // here, even though the next batch has an old timestamp.
             BatchSpec("lag", 239 * 60 + 10, Codec::None, None, "a=3 b=2"),
             BatchSpec("lag", 20, Codec::None, None, "a=4"),
             BatchSpec("lag", 239 * 60 + 20, Codec::None, None, "a=5"),
@@ -202,7 +202,7 @@ impl Workload {
     /// Starts a pass by applying `configs`, waits until the cleaner has reached the offsets in `ends`, and collects the
     /// logs.
     fn pass(&mut self, configs: &[(&str, &[(&str, &str)])], ends: &[(&str, i64)]) -> Result<()> {
-        // Lets the delete horizons of the previous pass expire, and keeps the time ranges of the passes apart.
+        // Pause to let the delete horizons of the previous pass expire, and to keep the passes' time ranges apart.
         pause::until(Stopwatch::start(), std::time::Duration::from_millis(20));
         let begin = now()?;
         for (topic, configs) in configs {
@@ -287,7 +287,7 @@ impl Workload {
                 .map(|_| NewRecord {
                     timestamp: self.start + i64::try_from(n).unwrap_or(0),
                     key: rng.below(6000).to_string().into_bytes(),
-                    // Only letters, because kcat prints one record per line.
+                    // Use only letters: `collect` counts kcat's output lines, so a value must not contain a newline.
                     value: (rng.below(30) > 0).then(|| rng.bytes(500).iter().map(|byte| b'a' + byte % 16).collect()),
                 })
                 .collect();

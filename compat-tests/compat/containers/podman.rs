@@ -92,7 +92,7 @@ impl Podman {
             r#"CMD ["/etc/kafka/docker/run"]"#,
         ];
         self.import_as(root, IMAGE, &changes)?;
-        // Also tag it as a Kafka 3 image, for which test libraries start a ZooKeeper.
+        // Also tag the image as Confluent Platform 7.9 (Kafka 3), a version for which test libraries start ZooKeeper.
         self.run(&["tag", IMAGE, &format!("{REPOSITORY}:7.9.1")]).map(drop)
     }
 
@@ -118,7 +118,7 @@ impl Podman {
         let since = Stopwatch::start();
         while !socket.exists() {
             process.ensure_running()?;
-            ensure!(since.left_of(Duration::from_secs(30)).is_some(), "podman does not serve Docker's API");
+            ensure!(since.left_of(Duration::from_secs(30)).is_some(), "podman's Docker socket did not appear");
             crate::pause::short();
         }
         Ok(DockerApi { socket, _process: process })

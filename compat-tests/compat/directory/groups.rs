@@ -1,5 +1,5 @@
-//! Hands a data directory that contains consumer groups from one broker to the other, and back. Every member, group
-//! state and committed offset is kept, even after compaction.
+//! Hands a data directory that contains consumer groups from Apache Kafka to Ottla and back, or vice versa. Every
+//! member, group state and committed offset is kept, even after compaction.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -79,7 +79,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     state_of(harness, &broker)?;
     broker.stop()?;
     Ok(format!(
-        "{} equal lines of state, compacted up to {first}, {second}, {third}; {read} files read",
+        "{} lines of group state match; compaction reached offsets {first}, {second}, {third}; dumped {read} files",
         written.lines().count()
     ))
 }
@@ -206,12 +206,12 @@ fn compacted(broker: &Broker) -> Result<i64> {
     loop {
         let (active, cleaned_offset) =
             (active_base(&log_dir.join(OFFSETS))?, cleaner_offsets(&log_dir)?.get(OFFSETS).copied());
-        // Also require at least one compacted segment besides the active one.
+        // Require a second segment, so that a log that has never rolled does not count as compacted.
         if cleaned_offset == Some(active) && active > 0 && segments(&log_dir.join(OFFSETS))?.len() > 1 {
             return Ok(active);
         }
         if since.left_of(TIMEOUT).is_none() {
-            bail!("{OFFSETS} is compacted up to {cleaned_offset:?}, its active segment starts at {active}");
+            bail!("compaction of {OFFSETS} timed out at {cleaned_offset:?}; the active segment starts at {active}");
         }
         pause::short();
     }

@@ -22,8 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let (writer, reader) = writer_and_reader(name);
     let clean = name.contains("SIGTERM");
-    // Even a clean shutdown kills two of Apache Kafka's nodes (see `Cluster::end`), so their files never count as
-    // clean.
+    // Always check Apache Kafka's files as if after a crash: `Cluster::end` kills two of Kafka's nodes even in a clean
+    // shutdown.
     let files = |kind: Kind, nodes: &[Node]| -> Result<usize> {
         let clean = clean && kind == Kind::Ottla;
         nodes
@@ -54,7 +54,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     produce(&cluster, "wide", &["-p", "0"], "still\n")?;
     consume(&cluster, "classic", 1)?;
     cluster.end(clean)?;
-    Ok(format!("{} equal lines of state, {read} files read", written.lines().count()))
+    Ok(format!("{} lines of cluster state matched, and {read} files were read", written.lines().count()))
 }
 
 /// Creates partitions with changed leaders, a reassigned partition, records of every codec and of an idempotent

@@ -36,9 +36,9 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         let log_dirs = node.log_dirs();
         let log_dir = log_dirs.first().context("no log directory")?;
         let aborted = size(&log_dir.join(format!("{TOPIC}-0")), "txnindex")?;
-        ensure!(aborted > 0, "no aborted transaction is in the index of {TOPIC}-0");
+        ensure!(aborted > 0, "the transaction index of {TOPIC}-0 lists no aborted transaction");
         let snapshot = size(&log_dir.join(format!("{TOPIC}-0")), "snapshot")?;
-        ensure!(snapshot > 0 || !clean, "no producer snapshot of {TOPIC}-0");
+        ensure!(snapshot > 0 || !clean, "{TOPIC}-0 has no producer snapshot after a clean shutdown");
         dump::dump(&harness.tools, &log_dirs, clean)
     };
 
@@ -70,10 +70,10 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     commit(&broker, &mut open, 1)?;
     let last = state(&broker)?;
     let expected = ["committed-0", "open-0", "continued-0", "committed-1", "open-1", "continued-1"];
-    ensure!(values(&last) == expected, "the committed records are {:?}", values(&last));
+    ensure!(values(&last) == expected, "wrong committed records after the last commit: {:?}", values(&last));
     ensure!(last.contains("group-open: 21 error 0"), "the pending offset is not committed in\n{last}");
     broker.stop()?;
-    Ok(format!("{} equal lines of state, {read} files read", written.lines().count()))
+    Ok(format!("compared {} lines of state, read {read} files", written.lines().count()))
 }
 
 /// Writes a committed, an aborted and an open transaction, each of which includes an offset commit. Returns the

@@ -34,7 +34,7 @@ fn share(harness: &Harness, name: &str) -> Result<String> {
         wait_until_read(&[&first], &written)?;
         let second = member("second")?;
         let both = [&first, &second];
-        // Infer the assignment from the records that each member reads.
+        // Keep producing until both members read new records, which shows that each has been assigned partitions.
         until(
             "both members read records",
             || {
@@ -55,7 +55,7 @@ fn share(harness: &Harness, name: &str) -> Result<String> {
         third.stop()?;
         let all: Vec<String> = [first, second, third].iter().map(Member::read).collect::<Result<Vec<_>>>()?.concat();
         ensure!(all.len() == written.values.len(), "read {} records, but wrote {}", all.len(), written.values.len());
-        Ok(format!("{} records, each once", all.len()))
+        Ok(format!("read {} records, each exactly once", all.len()))
     })
 }
 

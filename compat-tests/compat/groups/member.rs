@@ -1,4 +1,5 @@
-//! Runs a VerifiableConsumer and parses the events that it prints. Each has its own JVM, so that it can be killed.
+//! Runs a VerifiableConsumer and parses the events that it prints. Each consumer has its own JVM, so that it can be
+//! killed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

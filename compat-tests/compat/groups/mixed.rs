@@ -65,7 +65,7 @@ fn migrate(harness: &Harness, name: &str) -> Result<String> {
             read.extend(member.read()?);
         }
         let twice = check_all_read(read, &migration.ends())?;
-        Ok(format!("{} records, {twice} read twice", i64::from(PARTITIONS) * migration.written))
+        Ok(format!("read {} records, {twice} of them twice", i64::from(PARTITIONS) * migration.written))
     })
 }
 

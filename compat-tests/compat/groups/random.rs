@@ -1,5 +1,6 @@
-//! Many small groups whose members randomly join, commit, leave and lose their connections. No group gets stuck,
-//! generations only grow, a partition has one owner per generation, and no committed offset goes back or is lost.
+//! Many small groups whose members randomly join, commit, leave and lose their connections. Checks that no group gets
+//! stuck, generations only grow, a partition has one owner per generation, and no committed offset goes back or is
+//! lost.
 
 mod history;
 mod member;
@@ -56,7 +57,7 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
         let mut members = Vec::new();
         for (n, (group, history)) in (0..).zip(names.iter().zip(&histories)) {
             for index in 0..MEMBERS {
-                // The first member of each group is static.
+                // Make the first member of each group static by giving it an instance id.
                 let instance = (index == 0).then(|| format!("{group}-static"));
                 let rng = Rng::new(seed.wrapping_mul(1_000).wrapping_add(n * 10 + index as u64));
                 let member = Member::new(address, group, instance, rng, history);
@@ -94,7 +95,7 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
         joined += history.generations();
         commits += history.committed().values().sum::<i64>();
     }
-    Ok(format!("{GROUPS} groups, {joined} generations, {commits} commits"))
+    Ok(format!("{GROUPS} groups went through {joined} generations and made {commits} commits"))
 }
 
 /// Waits while members fail at random, ends the failures, and waits until each group is stable with all its members.

@@ -49,7 +49,7 @@ fn run_group(harness: &Harness, name: &str) -> Result<String> {
     })
 }
 
-/// Parameters of the members.
+/// One check: its broker, folder and topic, and the arguments for the group's members.
 struct GroupTest<'a> {
     address: &'a str,
     folder: &'a Path,
@@ -70,8 +70,8 @@ impl GroupTest<'_> {
         let mut args = [&["--group-protocol"], args].concat();
         args.extend(instance.iter().flat_map(|instance| ["--group-instance-id", instance]));
         if is_classic {
-            // Dynamic members get a short session, because one is killed. A static member's session must outlast the
-            // JVM startup of its successor.
+            // Dynamic members get a short session, so that the killed one expires soon. A static member's session must
+            // outlast the JVM startup of its successor.
             args.extend(["--session-timeout", if instance.is_none() { "6000" } else { "30000" }]);
         }
         Member::start(name, self.address, self.folder, self.topic, self.topic, &args)
@@ -124,7 +124,7 @@ impl GroupTest<'_> {
         );
         ensure!(i64::try_from(acknowledged.len())? <= total, "some of {} acked records are lost", acknowledged.len());
         let late = if in_time { "" } else { "; THE STATIC SUCCESSOR STARTED TOO LATE for its check" };
-        Ok(format!("{total} records, {twice} read twice, {polls} polls of the committed offsets{late}"))
+        Ok(format!("read {total} records ({twice} of them twice), polled the committed offsets {polls} times{late}"))
     }
 
     /// Waits until the group has committed the end offset of every partition, and returns those offsets.

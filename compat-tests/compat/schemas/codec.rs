@@ -1,4 +1,5 @@
-//! Checks the codec against Kafka's schemas: random messages are decoded, compared field by field, and encoded again.
+//! Checks the codec (the `kafka_protocol` crate) against Kafka's schemas: random messages are decoded, compared field
+//! by field, and encoded again.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +65,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
     }
     let list = |of: Vec<String>| if of.is_empty() { "none".to_owned() } else { of.join(", ") };
     Ok(format!(
-        "{messages} messages, seed {seed}; not in the codec: {}; wrong in the codec, but not served: {}",
+        "checked {messages} messages, seed {seed}; not in the codec: {}; wrong in the codec, but not served: {}",
         list(absent),
         list(others.into_iter().collect())
     ))
@@ -79,7 +80,7 @@ fn check_message(schema: &Schema, key: ApiKey, version: i16, rng: &mut Rng) -> R
     let decoded: BTreeSet<String> = decoded.iter().map(|line| plain_name(line)).collect();
     let lines = if decoded.is_empty() { Vec::new() } else { value.lines() };
     for line in lines {
-        ensure!(decoded.contains(&line), "`{line}` is not in {decoded:#?}");
+        ensure!(decoded.contains(&line), "the decoded message lacks `{line}`: {decoded:#?}");
     }
     ensure!(encoded == bytes, "{:?} was re-encoded as {:?}", Bytes::from(bytes), encoded);
     Ok(())
@@ -98,7 +99,7 @@ fn round_trip(schema: &Schema, key: ApiKey, version: i16, bytes: &[u8]) -> Resul
         message.encode(&mut encoded, version)?;
         format!("{message:#?}")
     };
-    ensure!(input.is_empty(), "{} bytes are left over", input.len());
+    ensure!(input.is_empty(), "{} bytes are left over after decoding", input.len());
     Ok((flat(&decoded), encoded.freeze()))
 }
 
@@ -123,7 +124,7 @@ pub fn guards(harness: &Harness, _: &str) -> Result<String> {
     let responses = responses.map(|(name, shape)| (format!("{name}Response"), shape));
     for (name, shape) in requests.chain(responses) {
         let schema = schemas.get(&name).with_context(|| format!("Apache Kafka has no {name}"))?;
-        let Some(key) = schema.key else { bail!("{name} has no key") };
+        let Some(key) = schema.key else { bail!("{name} has no API key") };
         if name.ends_with("Request") {
             walked.insert(key);
         }
@@ -149,5 +150,5 @@ pub fn guards(harness: &Harness, _: &str) -> Result<String> {
         ensure!(missing.is_empty(), "the APIs {missing:?} are advertised but missing from `request_shapes::ALL`");
     }
     let responses = wire::response_shapes::ALL.len() + wire::tool_response_shapes::ALL.len();
-    Ok(format!("{} requests and {responses} responses, seed {seed}", walked.len()))
+    Ok(format!("checked the guards of {} request types and {responses} response types, seed {seed}", walked.len()))
 }

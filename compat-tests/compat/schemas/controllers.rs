@@ -40,5 +40,5 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
     if harness.judges_ottla() && !faults.is_empty() {
         bail!("{}", faults.join("\n"));
     }
-    Ok(format!("{} APIs in their newest versions; {missing} not served", ours.len()))
+    Ok(format!("{} APIs are served in their newest versions; {missing} APIs are not served", ours.len()))
 }

@@ -38,7 +38,7 @@ pub fn run(_: &Harness, _: &str) -> Result<String> {
     if !faults.is_empty() {
         bail!("{}", faults.join("\n"));
     }
-    Ok(format!("{count} declarations, field by field"))
+    Ok(format!("{count} declarations match Apache Kafka's schemas field by field"))
 }
 
 fn message(layout: &ours::Layout, schema: &Schema, faults: &mut Vec<String>) {

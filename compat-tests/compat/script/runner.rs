@@ -198,7 +198,7 @@ impl<'a> ScriptRunner<'a> {
                     "stop" => cluster.stop(id)?,
                     _ => cluster.start_again(id)?,
                 }
-                // Waits for the metadata to reflect the change, so that no request goes to a broker that is being
+                // Wait for the metadata to reflect the change, so that no request goes to a broker that is being
                 // fenced.
                 cluster.wait_for_brokers()?;
                 Ok(silent)
@@ -228,13 +228,13 @@ impl<'a> ScriptRunner<'a> {
         let [topic, partition, count, codec @ ..] = words.as_slice() else { bail!("produce TOPIC PARTITION COUNT") };
         let input: String = (0..count.parse::<u32>()?).map(|n| format!("key-{n}\tvalue-{n}\n")).collect();
         let codec = codec.first().copied().unwrap_or("none");
-        // Keeps the records in one batch even on a busy machine, because scripts compare log sizes.
+        // Scripts compare log sizes, so linger long enough to get a single batch even on a busy machine.
         let linger = ["-X", "linger.ms=300"];
         let args =
             [&["-P", "-t", topic, "-p", partition, "-K", "\t", "-H", "who=script", "-z", codec], &linger[..]].concat();
         let mut printed = programs::kcat(&self.target.address, &args, input.as_bytes())?;
         if printed.status == 0 && self.target.cluster.is_some() {
-            // Drops warnings about nodes that are down and about failed connections.
+            // Drop kcat's warnings about nodes that are down and about failed connections.
             printed.stderr.clear();
         }
         Ok(printed)

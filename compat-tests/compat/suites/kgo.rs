@@ -16,11 +16,12 @@ const MODULE: &str = include_str!("kgo/go.mod");
 const SUMS: &str = include_str!("kgo/go.sum");
 const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
 
-/// Number of records that the ETL tests move. The default of the suite is ten times as many.
+/// Number of records that kgo's ETL (consume-transform-produce) tests process. The default of the suite is ten times as
+/// many.
 const RECORDS: &str = "50000";
 
 /// Tests with a subtest that is skipped unless an earlier test of the same process has requested the API versions. They
-/// run twice, and the second run counts.
+/// run twice in one process, and a skip in the first run is ignored.
 const TWICE: &[&str] = &["TestGroupSimple"];
 
 /// Tests that authenticate with SASL. They use a separate listener.

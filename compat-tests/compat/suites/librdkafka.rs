@@ -57,8 +57,8 @@ const IGNORE_LOST_CONNECTIONS: (&str, &str) =
 /// File that a test reads relative to the parent of its working directory.
 const SCHEMA: &str = "src/statistics_schema.json";
 
-/// Acceptable reasons for skipping a subtest. They depend on the configuration of the broker, on a default of the
-/// library (`sasl.mechanism` is never empty), or on the group protocol in use, not on what the broker supports.
+/// Acceptable reasons for skipping a subtest. These reasons depend on the configuration of the broker, on a default of
+/// the library (`sasl.mechanism` is never empty), or on the group protocol in use, not on what the broker supports.
 const NOT_SET_UP: &[&str] = &[
     "Test requires authorization to be setup",
     "Cluster is set up for SASL",
@@ -148,7 +148,8 @@ impl Suite for Librdkafka {
             .with("group.initial.rebalance.delay.ms", "500")
             .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .with("allow.everyone.if.no.acl.found", "true");
-        // The nodes must be super users: they need access before any ACLs have been loaded from the metadata log.
+        // Make the nodes, which connect as ANONYMOUS, super users: they need access before any ACLs have been loaded
+        // from the metadata log.
         let layout = if self.needs_cluster() { layout.with("super.users", "User:ANONYMOUS") } else { layout };
         if LOGINS.contains(&check) {
             ("librdkafka-logins", with_scram(layout, login_port(self.name)))
@@ -195,7 +196,7 @@ impl Suite for Librdkafka {
             .env("BROKERS", &address)
             .env_remove("CI");
         let output = check_run.finish(command)?;
-        // The report is missing if the program was killed or crashed.
+        // If the program crashed or was killed, it wrote no report, so return no outcomes.
         let states = if report.exists() { states(&report)? } else { BTreeMap::new() };
         let ended = states.into_iter().filter_map(|(test, state)| {
             let outcome = match state.as_str() {
@@ -264,8 +265,8 @@ fn write_script(path: &Path, words: &str) -> Result<()> {
     Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?)
 }
 
-/// Writes the script with which tests run Java programs of the suite. The tests run `make` first, which finds the
-/// folder and has nothing to do.
+/// Writes the script with which tests run Java programs of the suite. The programs are compiled here: the tests run
+/// `make` first, but it does nothing because the `java` folder exists.
 fn link_java_programs(tests: &Path) -> Result<()> {
     let libs = jars::ensure()?.classpath();
     let programs = cached("suite-librdkafka-java", &[("source", PACKAGE)], |here| {
@@ -306,7 +307,7 @@ fn unpack(here: &Path, folder: &str) -> Result<()> {
     npm.args(["pack", "--json", "--silent", PACKAGE]);
     let packed: Value = serde_json::from_str(&run(npm, here)?).context("npm pack printed no JSON")?;
     let field = |name: &str| packed.pointer(&format!("/0/{name}")).and_then(Value::as_str).unwrap_or_default();
-    ensure!(field("integrity") == INTEGRITY, "{PACKAGE} has changed: {}", field("integrity"));
+    ensure!(field("integrity") == INTEGRITY, "{PACKAGE} has an unexpected checksum: {}", field("integrity"));
     let mut tar = Command::new("tar");
     tar.args(["-xzf", field("filename"), &format!("package/deps/librdkafka{folder}")]);
     run(tar, here)?;

@@ -48,8 +48,8 @@ impl Suite for RustRdkafka {
     }
 
     fn broker(&self, _: &str) -> (&'static str, Layout) {
-        // The tests need broker id 0, three partitions by default, and unlimited retention: their records are dated
-        // 1970.
+        // The tests assume broker id 0 and three partitions per topic. Their records are dated 1970, so also turn off
+        // time-based retention.
         let layout = Layout { node_id: 0, ..Layout::default() }.with("log.retention.ms", "-1");
         ("rust-rdkafka", layout.with("num.partitions", "3").with("broker.rack", "RACK1"))
     }
@@ -68,7 +68,7 @@ impl Suite for RustRdkafka {
     }
 }
 
-/// Returns the outcome of a run of one test from the output of libtest.
+/// Parses libtest's output for a single test, and returns that test's outcome.
 fn outcome(output: &str) -> Option<Outcome> {
     let result = output.lines().rev().find_map(|line| line.strip_prefix("test result: "))?;
     Some(match result {

@@ -13,7 +13,7 @@ pub enum Verdict {
     /// Passes.
     Pass,
     /// Passes, but takes so long that it runs only with `--all`. If the line gives a reason, the test also counts as
-    /// racy.
+    /// [`Verdict::Racy`].
     Long,
     /// Passes, but is flaky because of a race in the test, even against Apache Kafka. It is retried once. The reason
     /// says what was observed.

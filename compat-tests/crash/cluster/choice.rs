@@ -74,8 +74,8 @@ impl Target {
 }
 
 impl Cluster<'_> {
-    /// Selects the active controller, the leader of the most or the fewest partitions, or a random node, once all
-    /// replicas are in sync.
+    /// Waits until all replicas are in sync. Then selects the active controller, the node that leads the most or the
+    /// fewest partitions, or a random node.
     pub fn choose(&mut self) -> Result<Target> {
         if self.rng.below(2) == 0 {
             self.elect_preferred_leaders()?;

@@ -50,7 +50,8 @@ fn with_leader(
     metadata_client: &mut MetadataClient<'_>,
     consumed: &mut Vec<u32>,
 ) -> Result<(), Failure> {
-    // The fetch carries the leader epoch, so that a restarted replica with an older log is not mistaken for the leader.
+    // Look up the leader epoch too and send it with each fetch, so that a restarted replica with an older log is not
+    // mistaken for the leader.
     let (leader, epoch) = metadata_client.leader_and_epoch(TOPIC, partition).map_err(|_| Failure::LeaderChanged)?;
     let mut connection = Connection::open_with_timeout(&leader, TIMEOUT).map_err(|_| Failure::LeaderChanged)?;
     let mut last = run.now();

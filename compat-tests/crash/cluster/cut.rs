@@ -27,7 +27,7 @@ impl Cluster<'_> {
         self.wait_for_responses(at, &event)?;
         let mut summary = format!("{event}:");
         summary += &self.measure_outage(signal, &target, at)?;
-        summary += &removed.map(|removed| format!(" in no ISR after {} ms;", ms(removed))).unwrap_or_default();
+        summary += &removed.map(|removed| format!(" it left all ISRs after {} ms;", ms(removed))).unwrap_or_default();
         let from = self.run.now();
         network.heal();
         self.wait_until("all replicas are in sync", 0, |all| all.values().all(|it| it.in_sync.len() == 3))
@@ -40,7 +40,7 @@ impl Cluster<'_> {
         self.nodes.check_health()?;
         Ok(summary
             + &format!(
-                " all in sync {} ms after the network was restored, longest response gap then {} ms",
+                " all replicas were in sync {} ms after the cut ended; the longest response gap since was {} ms",
                 ms(back),
                 ms(again)
             ))

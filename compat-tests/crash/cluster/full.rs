@@ -53,7 +53,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // The unmount is lazy, because a process may still be using the disk.
+        // Unmount lazily (`-l`), because a process may still be using the disk.
         let _ = Command::new("umount").arg("-l").arg(&self.0).output();
     }
 }
@@ -72,7 +72,7 @@ impl Cluster<'_> {
         let removed = self.wait_without(id, at, &event)?;
         let ended = self.nodes.process(id)?.wait(ENDS);
         let ended = ended.with_context(|| format!("{event}, and still runs after {} s", ENDS.as_secs()))?;
-        ensure!(ended.code() == Some(1), "{event}, and exited with {ended}");
+        ensure!(ended.code() == Some(1), "{event}, and exited with {ended} instead of status 1");
         let mut summary = format!("{event}:");
         summary += &self.measure_outage("full disk", &target, at)?;
         summary += &format!(" in no ISR after {} ms;", ms(removed));

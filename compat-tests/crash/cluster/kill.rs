@@ -80,8 +80,8 @@ impl Cluster<'_> {
             for timeline in self.timelines.iter().filter(|timeline| timeline.kind == what) {
                 let led = target.leads(timeline.topic, timeline.partition);
                 let gap = timeline.longest_gap(at, until);
-                // During a controlled shutdown, a node still responds for a while, so the outage is the longest gap
-                // between responses.
+                // During a controlled shutdown, a node still responds for a while, so measure the outage as the longest
+                // gap between responses.
                 let took = match signal {
                     "SIGTERM" => gap,
                     _ => timeline.first_response(at).unwrap_or(gap),

@@ -82,8 +82,8 @@ impl Member {
         }
     }
 
-    /// Commits until the coordinator changes. Returns a fault if an acknowledged offset is lost, or on an unexpected
-    /// error code.
+    /// Commits until the coordinator changes or the test is over. Returns a description of the fault if an acknowledged
+    /// offset is lost, or on an unexpected error code.
     fn with_coordinator(
         &mut self,
         run: &TestRun,
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn a_group_is_stored_in_the_partition_of_its_java_hash() {
         // "group".hashCode() is 98629247. "polygenelubricants" hashes to `Integer.MIN_VALUE`, which has no positive
-        // counterpart in 32 bits.
+        // counterpart in 32 bits, so Kafka maps it to 0.
         assert_eq!(partition_of("group", 50), 47);
         assert_eq!(partition_of("polygenelubricants", 50), 0);
     }

@@ -41,7 +41,7 @@ impl<'a> MetadataClient<'a> {
         response
     }
 
-    /// Switches to the next node, because the metadata of the current one is outdated.
+    /// Switches to the next node. Call this when the current one does not respond or has stale metadata.
     pub fn skip_node(&mut self) {
         self.connection = None;
         self.at += 1;
@@ -82,8 +82,8 @@ impl<'a> MetadataClient<'a> {
         Ok((format!("{}:{}", leader.host.as_str(), leader.port), found.leader_epoch))
     }
 
-    /// Waits until the leader of each partition responds. Otherwise Apache Kafka may reject a producer's first batch
-    /// and accept the second one a moment later.
+    /// Waits until the leader of each partition responds. Without this wait, an Apache Kafka broker that is still
+    /// becoming leader may reject a producer's first batch but accept the second.
     ///
     /// # Errors
     /// A leader does not respond within the time limit.

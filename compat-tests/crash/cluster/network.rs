@@ -20,7 +20,7 @@ pub struct Network {
     cut: Mutex<BTreeSet<(i32, i32)>>,
     healed: Condvar,
     processes: Mutex<BTreeMap<i32, u32>>,
-    /// Slow links, if the nodes are far apart.
+    /// Slow links, if the test simulates nodes that are far apart.
     links: Option<Links>,
 }
 

@@ -65,7 +65,7 @@ impl Nodes {
         Self::with_network(kind, dir, keys, (Some(Arc::default()), true))
     }
 
-    /// Creates one broker of each of these kinds, with the ids 1, 2, ..., and one controller without a broker. If
+    /// Creates one broker for each entry of `brokers`, with the ids 1, 2, ..., and one controller without a broker. If
     /// `is_secure`, the connections between the nodes are encrypted, and the nodes log in to each other.
     ///
     /// # Errors
@@ -243,7 +243,7 @@ impl Nodes {
         self.server(id)?.node.log_dirs().into_iter().next().context("no log directory")
     }
 
-    /// Verifies that all nodes are alive.
+    /// Verifies that no node has panicked or exited unexpectedly.
     ///
     /// # Errors
     /// A node has exited unexpectedly, or one has panicked.

@@ -112,7 +112,7 @@ impl Cluster<'_> {
             ))
     }
 
-    /// Cuts the power of all nodes. Committed metadata and every acknowledged record must still be there.
+    /// Cuts the power of all nodes. Committed metadata and every acknowledged record must survive.
     pub fn blackout_round(&mut self) -> Result<String> {
         self.wait_in_sync()?;
         let topic = format!("made-{}", self.rng.next_u64());

@@ -49,7 +49,8 @@ fn with_leader(
 ) -> Result<()> {
     let mut connection = Connection::open_with_timeout(&metadata_client.leader(TOPIC, load.partition)?, TIMEOUT)?;
     let mut sent = VecDeque::new();
-    // Pause after each acknowledgement, to leave CPU time for the nodes on the same machine.
+    // Each iteration sends batches, reads one response, and then pauses to leave CPU time for the nodes on the same
+    // machine.
     loop {
         let burst = 1 + rng.index(IN_FLIGHT);
         while sent.len() < burst && (sent.len() < load.pending() || run.wants_records()) {

@@ -59,7 +59,7 @@ fn compare_logs(one: &[u8], other: &[u8]) -> Result<()> {
             }
             (a, b) => {
                 let at = |it: Option<crate::raw::batch::RawBatch<'_>>| it.map(|it| it.base);
-                anyhow::bail!("one log continues at {:?}, the other at {:?}", at(a), at(b));
+                anyhow::bail!("one log ends before the other: their next batches are at {:?} and {:?}", at(a), at(b));
             }
         }
     }

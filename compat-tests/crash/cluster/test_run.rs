@@ -77,10 +77,10 @@ impl TestRun {
         self.faults.lock().unwrap_or_else(PoisonError::into_inner).push(text);
     }
 
-    /// Verifies that no client has added a fault.
+    /// Verifies that no client has recorded a fault.
     ///
     /// # Errors
-    /// A client has added a fault; the error lists all faults.
+    /// A client has recorded a fault; the error lists all faults.
     pub fn no_fault(&self) -> Result<()> {
         let faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
         if faults.is_empty() {

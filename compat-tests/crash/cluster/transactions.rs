@@ -44,7 +44,7 @@ pub const KEYS: &[(&str, &str)] = &[
 /// Runs transactions while `inject` injects failures, and verifies their history. Returns a summary.
 ///
 /// # Errors
-/// `inject` fails, or a transaction is lost, torn, duplicated, visible after its abort, or does not end.
+/// `inject` fails, or a transaction is lost, partly visible, duplicated, visible after its abort, or does not end.
 pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> Result<()>) -> Result<String> {
     let run = TestRun::new(cluster.run.addresses.clone());
     state::create(&mut cluster.connect_except(0)?, TOPIC, PARTITIONS)?;
@@ -84,7 +84,7 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
         }
         ended
     })?;
-    // The test is over, so these consumers stop at the end of the log.
+    // Read every partition again with new consumers. The test is over, so they stop at the end of the log.
     history.views.extend(views("a new consumer").map(|view| consumer::run(&run, view)));
     run.no_fault()?;
     for mut producer in producers {
@@ -94,7 +94,7 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
     let faults = history.faults();
     ensure!(
         faults.is_empty(),
-        "{} faults in the history:\n{}",
+        "found {} faults in the history:\n{}",
         faults.len(),
         faults.get(..20).unwrap_or(&faults).join("\n")
     );
@@ -112,7 +112,7 @@ fn wait_for_commits(run: &TestRun, commits: &AtomicU64) -> Result<()> {
     let (since, before) = (Stopwatch::start(), commits.load(Ordering::Acquire));
     while commits.load(Ordering::Acquire) < before + PRODUCERS as u64 {
         run.no_fault()?;
-        ensure!(since.left_of(LIMIT).is_some(), "no transactions are committed within {LIMIT:?}");
+        ensure!(since.left_of(LIMIT).is_some(), "too few transactions were committed within {LIMIT:?}");
         pause::short();
     }
     Ok(())

@@ -23,7 +23,7 @@ use crate::rng::Rng;
 /// The node that truncates its log, and the node that leads meanwhile.
 const CUT: i32 = 1;
 const OTHER: i32 = 2;
-/// Small records that only [`CUT`] has: number of batches, and records in each.
+/// Small records that only [`CUT`] receives, and later truncates: number of batches, and records in each.
 const SURPLUS: (usize, usize) = (20, 500);
 /// Large records that follow the truncation: number of batches, and bytes of each record. They fill many segments, at
 /// offsets far below the old log end offset.
@@ -80,7 +80,7 @@ pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result
     Ok(())
 }
 
-/// Syncs some of the later segments, as the kernel may at any time, and none of the earlier ones.
+/// Flushes some of the later segments to disk but none of the earlier ones, as the kernel's writeback might.
 fn write_some(partition: &Path, rng: &mut Rng) -> Result<()> {
     let all = segments::segments(partition)?;
     for path in all.values().skip(all.len() / 2) {

@@ -39,8 +39,8 @@ impl Cluster<'_> {
             + &format!(" back in every ISR {} ms after SIGCONT, longest response gap then {} ms", ms(back), ms(again)))
     }
 
-    /// Kills two nodes. With fewer than `min.insync.replicas` left, nothing may be acknowledged. Committed records must
-    /// stay readable, and all clients must continue after the restart.
+    /// Kills two nodes. Fewer than `min.insync.replicas` replicas remain, so writes must not be acknowledged. Committed
+    /// records must stay readable, and all clients must continue after the restart.
     pub fn two_round(&mut self) -> Result<String> {
         let target = self.choose_leader()?;
         let left = target.id;

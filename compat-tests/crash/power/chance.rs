@@ -1,5 +1,5 @@
-//! Random write-back: a kernel may write any file at any moment, so later records may be on disk while earlier ones
-//! are not.
+//! Simulates random write-back: the kernel may flush any file to disk at any moment, so later records may be on disk
+//! while earlier ones are not.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -84,7 +84,7 @@ impl TopicChanges {
                 let value = value.parse::<u64>().unwrap_or_default();
                 ensure!(
                     Some(value) == was || value == FIRST + self.count,
-                    "{KEY} of {name} is {value}, was {was:?}, and the last request sets {}",
+                    "{KEY} of {name} is {value}, but should be the old value {was:?} or the requested value {}",
                     FIRST + self.count
                 );
                 self.topics.insert(name, value);
@@ -93,11 +93,11 @@ impl TopicChanges {
         for (name, value) in &self.topics {
             ensure!(admin::existing_topics(connection, &[name])? == 1, "the created topic {name} is missing");
             let found = admin::config(connection, name, KEY)?;
-            ensure!(found == value.to_string(), "{KEY} of {name} was set to {value} and is {found}");
+            ensure!(found == value.to_string(), "{KEY} of {name} was set to {value}, but is now {found}");
             admin::wait_served(connection, name, 1)?;
         }
         for name in self.deleted.drain(..) {
-            ensure!(admin::existing_topics(connection, &[&name])? == 0, "the deleted topic {name} exists");
+            ensure!(admin::existing_topics(connection, &[&name])? == 0, "the deleted topic {name} still exists");
         }
         Ok(())
     }

@@ -69,7 +69,7 @@ impl FileSystem {
     }
 }
 
-/// A file system that is mounted over a directory. Dropping it unmounts it; the image file stays beside the
+/// A file system that is mounted over a directory. It is unmounted on drop; the image file stays beside the
 /// directory.
 #[derive(Debug)]
 pub struct Disk {
@@ -131,7 +131,7 @@ impl Disk {
     pub fn restore(&mut self, rng: &mut Rng) -> Result<()> {
         let since = Stopwatch::start();
         while let Err(error) = run(Command::new("umount").arg(&self.at)) {
-            ensure!(since.left_of(TIMEOUT).is_some(), "{error:#}");
+            ensure!(since.left_of(TIMEOUT).is_some(), "cannot unmount the disk: {error:#}");
             pause::short();
         }
         self.mount(rng)

@@ -20,7 +20,7 @@ pub fn enter() -> Result<()> {
         return Ok(());
     }
     let tried = Command::new("unshare").args(UNSHARE).arg("true").output().context("cannot run unshare")?;
-    ensure!(tried.status.success(), "{}", String::from_utf8_lossy(&tried.stderr).trim());
+    ensure!(tried.status.success(), "unshare failed: {}", String::from_utf8_lossy(&tried.stderr).trim());
     let mut again = Command::new("unshare");
     again.args(UNSHARE).arg("--").arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).env(INSIDE, "1");
     Err(again.exec()).context("cannot run unshare")

@@ -77,8 +77,8 @@ impl Records {
         Ok(())
     }
 
-    /// Reads both topics and compares them with the acknowledgements. The records were just read from the disk, so
-    /// they must survive later power cuts too. Returns the number of records read.
+    /// Reads both topics and compares them with the acknowledgements. The records found have survived on disk, so they
+    /// must survive later power cuts too. Returns the number of records read.
     ///
     /// # Errors
     /// A record is lost, duplicated, at the wrong offset or out of order.

@@ -128,7 +128,7 @@ fn classic_member_joins(client: &mut Client) -> Result<()> {
         &leave(group, &[("c", None), ("stranger", None), ("", Some("one"))]),
     )?;
     describe(client, "one member was removed", group)?;
-    // Remove the last consumer member, which downgrades the group to a classic group.
+    // Remove the last member that uses the consumer protocol. This downgrades the group to a classic group.
     send(client, "the last consumer member leaves", &heartbeat(group, "a", -1))?;
     describe(client, "no consumer group any more", group)?;
     client.send_sorted(
@@ -142,7 +142,7 @@ fn classic_member_joins(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// A consumer member joins a classic group, which upgrades the group. Then both members leave.
+/// A member that uses the consumer protocol joins a classic group, which upgrades the group. Then both members leave.
 fn upgraded(client: &mut Client) -> Result<()> {
     let group = "c-upgraded";
     let first = client.call(9, &join(group, "", &[]))?.member_id;
@@ -188,7 +188,7 @@ fn other_protocol_types(client: &mut Client) -> Result<()> {
     describe(client, "a consumer group now", group)?;
     client.send("a connect member joins the consumer group", 9, &odd(""))?;
     send(client, "leaves", &heartbeat(group, "a", -1))?;
-    // DescribeGroups is not sent here: Apache Kafka returns the last committed state, which may not reflect this
+    // Do not describe the group afterwards: Apache Kafka returns the last replicated state, which may not reflect this
     // JoinGroup yet.
     client.send("a connect member joins the empty group", 9, &odd(""))?;
     Ok(())

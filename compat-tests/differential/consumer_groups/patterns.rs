@@ -126,7 +126,7 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     // Use an expression that matches only one topic, because the order in which an assignor handles several topics
     // depends on their ids.
     let pattern = "consume[df]";
-    // ConsumerGroupHeartbeat v0 has no `SubscribedTopicRegex` field.
+    // Try ConsumerGroupHeartbeat v0 first, although it has no `SubscribedTopicRegex` field.
     send_version(client, "joins with a pattern in v0", 0, &by(joins(group, "a", &[]), pattern))?;
     send(client, "joins with a pattern", &by(joins(group, "a", &[]), pattern))?;
     until_epoch(client, group, 2)?;
@@ -152,7 +152,8 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     }
     describe(client, "after all pattern subscribers left", group)?;
 
-    // A topic that is created later is matched too, but no sooner than ten seconds after the last resolution.
+    // Create a matching topic after the member has joined. The expression is resolved again only after ten seconds, so
+    // send heartbeats until the member epoch changes.
     let group = "c-pattern-later";
     send(client, "a pattern that matches nothing", &by(joins(group, "a", &[]), "later-.*"))?;
     send(client, "heartbeat while no topic matches", &heartbeat(group, "a", 1))?;

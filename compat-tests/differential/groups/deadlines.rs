@@ -114,8 +114,8 @@ fn one_silent_member(client: &mut Client) -> Result<()> {
 
 /// A member's session is still valid, but the member does not rejoin within the rebalance timeout.
 fn missed_rebalance(client: &mut Client) -> Result<()> {
-    // The requests below must finish before the rebalance timeout expires a second time. That would remove the second
-    // member too, since it never sends SyncGroup.
+    // Use a rebalance timeout of 3 s, so that the requests below finish before it expires a second time. A second
+    // expiry would also remove the second member, which never sends SyncGroup.
     let group = "late";
     let first = &stable_group_of_one(client, group, 30_000, 3_000)?;
     let second = client.call(9, &within(group, "", 30_000, 3_000))?.member_id;
@@ -146,8 +146,8 @@ fn leader_without_assignments(client: &mut Client) -> Result<()> {
 fn unused_member_id(client: &mut Client) -> Result<()> {
     let group = "pending";
     let Some(given) = client.send("gets a member id", 9, &within(group, "", 100, 1_000))? else { return Ok(()) };
-    // Wait for the member id to expire, using a second group as a timer: the session of that group's member expires
-    // later, and a group without offsets is deleted with its last member.
+    // Wait for the member id to expire, using a second group as a timer. That group's only member has a longer session
+    // timeout. When its session expires, the group has neither members nor offsets and becomes Dead.
     stable_group_of_one(client, "barrier", 2_000, 2_000)?;
     wait_for(client, "barrier", "Dead")?;
     client.send("the member id has expired", 9, &within(group, &given.member_id, 100, 1_000))?;

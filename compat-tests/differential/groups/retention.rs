@@ -30,8 +30,8 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
     client.send("before the member leaves", 9, &commit("left", left, 1, &[(0, 7, "")]))?;
     client.send("without a member", 9, &commit("simple", "", -1, &[(0, 1, ""), (1, 2, "")]))?;
     client.send("without a member", 9, &commit("again", "", -1, &[(0, 1, ""), (1, 2, "")]))?;
-    // Each wait for expiration below takes about one retention period. The steps are in the order in which the offsets
-    // expire.
+    // Wait for the offsets of "simple" to expire, and later for those of "left". Each wait takes about one retention
+    // period (a minute).
     wait_until_expired(client, "simple", working)?;
     describe(client, "the group's offsets have expired", "simple")?;
     fetch_all(client, "the group's offsets have expired", "simple")?;

@@ -25,7 +25,8 @@ fn synced(group: &str, member: &str, generation: i32, assignments: &[&str]) -> S
     with_protocol(sync(group, member, generation, assignments), "consumer", "range")
 }
 
-/// The leader joins again with a new member id, in every JoinGroup version that supports static members.
+/// The leader of a stable group rejoins and gets a new member id, in every JoinGroup version that supports static
+/// members.
 fn stable(client: &mut Client) -> Result<()> {
     let group = "s-stable";
     for version in 5..=9 {

@@ -1,5 +1,5 @@
-//! Groups while their partition of `__consumer_offsets` is degraded: first a follower is paused, later there are too
-//! few in-sync replicas. The partition recovers after each fault.
+//! Requests to groups while their partition of `__consumer_offsets` is degraded: first a follower is paused, later
+//! there are too few in-sync replicas. The partition recovers after each fault.
 
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
         let slow = steps.iter().filter(|step| step.label.contains("in trouble") && !writes(step));
         let slowest = slow.max_by_key(|step| step.took_ms);
         let took = slowest.map_or(0, |step| step.took_ms);
-        ensure!(took <= MAX_READ_MS, "`{}` took {took} ms", slowest.map_or("", |step| &step.label));
+        ensure!(took <= MAX_READ_MS, "`{}` was too slow: {took} ms", slowest.map_or("", |step| &step.label));
     }
     Ok(steps)
 }

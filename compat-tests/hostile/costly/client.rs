@@ -1,5 +1,5 @@
-//! A client that sends expensive requests, and uses little processor time itself. It sends them in bursts: several
-//! frames at once, before it reads any response.
+//! A client that sends expensive requests, and uses little processor time itself. It sends the requests in bursts:
+//! several frames at once, before it reads any response.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};

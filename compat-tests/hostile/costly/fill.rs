@@ -19,9 +19,9 @@ const MAX_STRING: usize = 32_767;
 /// for each element needs gigabytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LongStrings {
-    /// Group ids and transactional ids. The topic exists, so that the elements are processed.
+    /// Group ids and transactional ids. Topic names stay valid, so that the broker processes the elements.
     Ids,
-    /// Topic names. No such topic can exist.
+    /// Topic names. A padded name is too long to belong to an existing topic.
     TopicNames,
 }
 
@@ -106,7 +106,8 @@ impl Fill<'_> {
             return value.clone();
         }
         let default = Value::default_of(field, self.version);
-        // True for the elements of the long array, and for the fields in them.
+        // If the elements of the long array must differ, give their fields placeholders that the encoder replaces with
+        // each element's number.
         let numbered = self.distinct && path.starts_with(self.many.0);
         let text = |known: &str| Value::Text(if numbered { UNKNOWN } else { known }.to_owned());
         match (&field.kind, field.name.as_str()) {

@@ -26,7 +26,7 @@ const COMMIT_METADATA: usize = 1000;
 const MEMBER_METADATA: usize = 200_000;
 const SUBSCRIPTIONS: usize = 5000;
 
-/// Creates the classic group and the consumer group that the expensive requests refer to.
+/// Creates the classic group and the consumer group that the parent module's expensive requests refer to.
 ///
 /// # Errors
 /// A coordinator rejects a valid request.
@@ -94,7 +94,11 @@ pub fn coordinator(address: &str, id: &str) -> Result<Connection> {
             admin::wait_for_coordinator(&mut connection, id)?;
             return Ok(connection);
         }
-        ensure!(since.left_of(std::time::Duration::from_secs(60)).is_some(), "FindCoordinator: {}", found.error_code);
+        ensure!(
+            since.left_of(std::time::Duration::from_secs(60)).is_some(),
+            "FindCoordinator still returns error {} after a minute",
+            found.error_code
+        );
         pause::short();
     }
 }

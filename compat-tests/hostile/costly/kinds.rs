@@ -92,8 +92,8 @@ pub fn with_long_strings(advertised: &[(i16, i16, i16)], is_quick: bool) -> Resu
     Ok(kinds)
 }
 
-/// Returns forms for the arrays that have long strings outside them. Inner arrays come first, since the time limit may
-/// cut off the last forms.
+/// Returns forms that combine one long array with long strings elsewhere in the request. Inner arrays come first, since
+/// the test may run out of time before it sends the last forms.
 fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_quick: bool) -> Vec<Form> {
     let paths = fill::arrays(schema, version);
     let mut forms = Vec::new();
@@ -106,8 +106,8 @@ fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_
         let is_innermost = !paths.iter().any(|other| fill::is_inside(other, path));
         if has_strings && (is_innermost || !is_quick) {
             let form = |length, distinct| Form { path: path.clone(), length, distinct, sets: usual(key) };
-            // Ottla rejects the longest array (length 0) with a long string, but accepts 2,000 elements with one long
-            // string, and 1,000 with two.
+            // Try three array lengths: the maximum (written as 0), which Ottla rejects if the request has a long
+            // string; 2,000, which it accepts with one long string; and 1,000, which it accepts with two.
             forms.extend([form(0, true), form(2_000, true), form(1_000, false)]);
         }
     }
@@ -151,7 +151,7 @@ fn by_hand(node_id: i32) -> Vec<ByHand> {
         ("a wide topic's metadata 20,000 times", 3, None, "Topics", 20_000, false, vec![]),
         ("9,000 topics validated", 19, None, "Topics", 9000, true, vec![]),
         ("fetch sessions of 250,000 partitions", 1, None, "Topics.Partitions", 0, true, session),
-        // JoinGroup v3 is the newest version in which a member joins with a single request (before KIP-394).
+        // Use JoinGroup v3, the newest version in which a member joins with a single request (before KIP-394).
         ("members with 100,000 protocols", 11, Some(3), "Protocols", 100_000, true, joining),
     ]
 }

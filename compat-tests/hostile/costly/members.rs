@@ -58,7 +58,7 @@ pub fn join(address: &str, group: &str, count: usize, subscriptions: Subscriptio
         let members = || (from..count).step_by(CLIENTS);
         let epochs = members().map(|n| beat(&mut connection, n, 0)).collect::<Result<Vec<_>>>()?;
         // Create a topic, so that the coordinator matches all expressions again. Then wait for the group's new
-        // assignment, which is due a second later.
+        // assignment, which the coordinator computes a second later.
         admin::request_topic(&mut connection, &format!("{group}-{from}"), 1, &[])?;
         pause::until(Stopwatch::start(), Duration::from_millis(1200));
         members().zip(epochs).try_for_each(|(n, epoch)| beat(&mut connection, n, epoch).map(drop))

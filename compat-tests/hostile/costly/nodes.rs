@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of partitions of the topic that the expensive requests name.
 pub const WIDTH: i32 = 1000;
 
-/// The nodes. Dropping them kills them.
+/// The nodes under test. Their processes are killed on drop.
 pub struct Nodes {
     sites: BTreeMap<i32, Site>,
     running: BTreeMap<i32, Running>,
@@ -37,7 +37,7 @@ pub struct LeaderState {
 }
 
 impl Nodes {
-    /// Starts 1 or 3 new nodes, and creates the honest clients' topic and the attackers' topic.
+    /// Starts 1 or 3 new nodes, and creates one topic for the well-behaved clients and one for the expensive requests.
     ///
     /// # Errors
     /// A node does not start, or a topic does not become available.
@@ -60,7 +60,7 @@ impl Nodes {
             let since = Stopwatch::start();
             // Retry the topic creation, because a broker that has just started may not see the others yet.
             while let Err(error) = nodes.any().and_then(|mut it| state::create(&mut it, topic, partitions)) {
-                ensure!(since.left_of(TIMEOUT).is_some(), "{error:#}");
+                ensure!(since.left_of(TIMEOUT).is_some(), "timed out creating the topic: {error:#}");
                 pause::short();
             }
             nodes.wait_in_sync(topic)?;

@@ -19,8 +19,8 @@ const CONNECTIONS: usize = 8;
 /// second.
 const MOST_FETCHES: f64 = 20.0;
 
-/// Parks fetches at the brokers, and meanwhile runs consumers of idle partitions. Returns the responses per second of
-/// the busiest of these consumers.
+/// Parks fetches at the brokers, and meanwhile runs consumers of idle partitions. Returns the highest number of
+/// responses per second that any of these consumers got.
 ///
 /// # Errors
 /// A consumer got too many responses, or none.

@@ -315,7 +315,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Runs a command in a background task, and feeds its result back as an event.
+    /// Runs a command (work that the state machine requested) in a task, and feeds its result back as an event.
     fn run_command(self: &Arc<Self>, command: M::Command) {
         let this = self.clone();
         drop(host::task::spawn(async move {
@@ -341,7 +341,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             (false, false) => {
                 self.partition.delayed_produces.park(&self.committed);
                 core.parked = true;
-                // Check the high watermark after parking, so that no commit is missed.
+                // Check the high watermark again, because an advance just before parking sent no notification.
                 self.on_committed(core);
             }
             _ => {}
@@ -396,7 +396,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 }
             };
             match left {
-                // Waking up too early or too late does no harm: the deadline is checked again.
+                // Ignore whether the wait timed out: the next iteration checks the deadline either way.
                 Some(left) => drop(host::task::timeout(left, woken).await),
                 None => woken.await,
             }

@@ -26,7 +26,7 @@ pub struct LoadedLog<S> {
 /// each read; if it returns false, loading ends early and the state is incomplete.
 ///
 /// # Errors
-/// The disk failed, or a batch is damaged. The error is a message for the broker's log.
+/// The disk failed, or a batch is damaged. The error is a message for the caller to log.
 pub fn read<M: CoordinatorShard>(
     log: &Log,
     buffer: usize,

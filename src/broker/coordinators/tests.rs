@@ -38,7 +38,7 @@ const ADD_AND_COMMAND: i64 = -4;
 const BUSY: i64 = -5;
 /// A request that counts the pending `REPLY_AT_TICK` requests.
 const COUNT_WAITING: i64 = -6;
-/// The token of events that have no reply.
+/// The reply token for requests that no caller waits for.
 const NO_REPLY: u64 = 0;
 
 #[derive(Clone, Copy)]
@@ -340,7 +340,7 @@ async fn a_coordinator_with_a_damaged_partition_does_not_serve() {
     assert_eq!((send_when_loaded(&first, 5).await, send(&first, 7).await), (Ok(5), Ok(12)));
     first.resign();
     let end = partition.log().size();
-    // Corrupt a record, which fails the CRC check, and then a batch header, which the log cannot read past.
+    // First corrupt a record, so that the CRC check fails. Then corrupt a batch header, so that reading fails.
     for position in [end - 3, end / 2 + 16] {
         let path = dir.path().join("00000000000000000000.log");
         let mut bytes = host::fs::read(&path).unwrap();

@@ -16,7 +16,7 @@ const MAX_KEPT_BUFFER: usize = 4096;
 /// Upper bound for the framing of a record, in addition to its key and value.
 const MAX_FRAMING: usize = 32;
 
-/// The error of a write.
+/// The reason why a write failed.
 pub enum WriteError {
     /// The log rejected the batch; later writes may succeed.
     Rejected(ErrorCode),
@@ -131,7 +131,7 @@ impl Writer {
     }
 }
 
-/// The error of encoding records into batches.
+/// The reason why records could not be encoded into batches.
 enum BatchError {
     TooLarge,
     Failed(String),

@@ -35,7 +35,7 @@ impl Case {
         self.fetches.on_new_records(&self.log);
     }
 
-    /// Records a read up to the log end offset.
+    /// Tells `fetch` that it has read its partition `at` to the log end offset, with space left for `room` more bytes.
     fn plan(&self, fetch: &DelayedFetch, at: usize, room: usize) {
         fetch.record_read(at, self.log.end_offset(), false, room);
     }
@@ -74,7 +74,7 @@ fn a_partition_counts_no_more_than_fits_into_the_response() {
     assert!(!fetch.is_woken());
     case.fetches.wake();
     assert!(fetch.is_woken(), "changes other than appends should wake the fetch");
-    // Nothing fits into the response any more, so the fetch is not woken although it lacks only one byte.
+    // Leave no room in the response. An append must then not wake the fetch, although it lacks only one byte.
     case.plan(&fetch, 0, 0);
     fetch.set_missing(1);
     case.append(200);
@@ -113,7 +113,7 @@ fn a_connection_cannot_use_up_the_limit() {
     let greedy: Vec<_> = (0..40).map(|_| connection()).collect();
     let mut permits: Vec<_> =
         greedy.iter().flat_map(|session| std::iter::from_fn(|| limit.acquire(session, 1000, false))).collect();
-    assert!(permits.len() > 400, "only {} fetches were parked", permits.len());
+    assert!(permits.len() > 400, "over 400 fetches should be parked, but only {} were", permits.len());
     let honest = connection();
     assert!(limit.acquire(&honest, 100, false).is_some());
     assert!(limit.acquire(&honest, 400_000, true).is_some(), "followers should have their own limit");

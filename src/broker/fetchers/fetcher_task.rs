@@ -44,8 +44,8 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // The first fetch after connecting or after an interruption does not wait for records. It establishes the
-        // session, which is needed to interrupt a long poll.
+        // The first fetch after connecting or after an interruption does not wait for records. It establishes the fetch
+        // session. A later long poll can then be interrupted by replacing that session.
         let is_short = connection.is_none() || is_interrupted;
         let step = async {
             if connection.is_none() {
@@ -86,8 +86,8 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
                 idle(&leader, Some(retry_at)).await;
             }
             None => {
-                // The fetch was interrupted. Keep the connection: the leader responds to the pending fetch when the
-                // fetch session is replaced. Without a session, only closing the connection ends the fetch.
+                // The fetch was interrupted. Replace the fetch session, which makes the leader respond to the pending
+                // fetch. If there is no session, close the connection: nothing else ends the fetch early.
                 if request.session_id == 0 {
                     connection = None;
                 }
@@ -112,7 +112,8 @@ async fn connect(node: &Node, leader: NodeId) -> io::Result<Connection> {
     let address = node.address_of(leader, &config.listeners.inter_broker);
     let (host, port) = address.ok_or_else(|| io::Error::other("the metadata has no address for the leader"))?;
     let client_id = format!("broker-{}-fetcher-0", node.id());
-    // A fixed receive buffer size turns off the kernel's autotuning, so Kafka's small default is not applied.
+    // Set the receive buffer size only if it is configured explicitly: a fixed size turns off the kernel's autotuning,
+    // and Kafka's default is small.
     let is_configured = config.settings().contains_key("replica.socket.receive.buffer.bytes");
     let receive_buffer_bytes = if is_configured { config.replication.socket_receive_buffer_bytes } else { -1 };
     Connection::connect(&host, port, &node.channel, receive_buffer_bytes, client_id, deadline(node)).await

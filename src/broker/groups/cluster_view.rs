@@ -7,7 +7,7 @@ use groups::{ClusterView, GroupConfig, Topic};
 use metadata::{ConfigResource, Delta, Image, ResourceType};
 
 /// Builds the view from the node's configuration and from `image`, whose metadata offset is `offset`. Returns `None` if
-/// nothing has changed. Without a `delta`, all topics and group configurations are read again.
+/// the view equals `before`. Without a `delta`, all topics and group configurations are read again.
 pub fn update(
     before: &ClusterView,
     node: &NodeConfig,

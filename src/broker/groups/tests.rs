@@ -89,7 +89,7 @@ async fn an_offset_fetch_that_waits_too_long_for_a_commit_returns_an_error_that_
     let (node, address) = (node(&running).clone(), running.addresses()[0]);
     create_topics(address).await;
     assert_eq!(commit(&node).await, Ok(()));
-    // Add a follower that never fetches to the ISR, so that the next offset commit times out.
+    // Expand the ISR with a follower that never fetches, so that the next offset commit times out.
     let partition = node.partition_of_group(GROUP).unwrap();
     let (leader_epoch, partition_epoch) = (partition.leader_epoch(), PartitionEpoch(100));
     let replicas = vec![NodeId(1), NodeId(2)];

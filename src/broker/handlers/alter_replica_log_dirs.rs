@@ -17,7 +17,7 @@ impl Handle<AlterReplicaLogDirsRequest> for Node {
         context: &Context,
         request: AlterReplicaLogDirsRequest,
     ) -> HandlerResponse<AlterReplicaLogDirsResponse, FileSlice> {
-        // Removes duplicate partitions: the last directory wins.
+        // Group the partitions by topic. If a partition is listed more than once, its last directory wins.
         let mut target_dirs: IndexMap<_, IndexMap<i32, _>> = IndexMap::new();
         for dir in request.dirs {
             for topic in dir.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {

@@ -20,7 +20,7 @@ impl Handle<DeleteRecordsRequest> for Node {
         context: &Context,
         request: DeleteRecordsRequest,
     ) -> HandlerResponse<DeleteRecordsResponse, FileSlice> {
-        // Removes duplicate partitions: the last offset wins. Topics without partitions are dropped.
+        // If a partition is listed more than once, keep its last offset. Drop topics without partitions.
         let mut topics: IndexMap<_, IndexMap<i32, i64>> = IndexMap::new();
         for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
             let requested = topic.partitions.iter().map(|requested| (requested.partition_index, requested.offset));
@@ -82,7 +82,7 @@ impl Node {
         let watcher = Arc::new(Notify::new());
         delayed.iter().for_each(|delayed| delayed.partition.delayed_deletes.park(&watcher));
         let check = || {
-            // This check runs after the watcher is registered, so that no change is missed.
+            // Keep only the deletions that must still wait. `watcher` is already registered, so no change is missed.
             delayed.retain(|DelayedDelete { at, partition, target_offset }| {
                 let low_watermark = self
                     .led_partition(partition.topic_id, partition.id.partition)

@@ -50,7 +50,8 @@ impl Handle<DescribeClientQuotasRequest> for Node {
 
 /// The entities to describe.
 struct Filter {
-    /// The entity types required, each matched by exact name, as the default entity (`None`), or by any name.
+    /// The types that an entity must have, each with the name to match: an exact name, the default name (`None`), or
+    /// any name.
     types: BTreeMap<String, Match>,
     /// True if an entity must have no other types.
     is_strict: bool,

@@ -41,8 +41,9 @@ impl Handle<DescribeGroupsRequest> for Node {
                 if operations && description.error_code == 0 {
                     description.authorized_operations = rights.operations(ResourceType::Group, &description.group_id);
                 }
-                // Omit the history of "Dead" groups. A consumer protocol group appears as dead here, and describing it
-                // requires permission to describe its topics, which this handler does not check.
+                // Add the group's history (an Ottla extension) if requested, but not for "Dead" groups. A consumer
+                // protocol group appears as dead here, and describing it requires permission to describe its topics,
+                // which this handler does not check.
                 if wants_history && description.error_code == 0 && description.group_state != *"Dead" {
                     node.add_history(&description.group_id, &rights, &mut description.unknown_tagged_fields).await;
                 }

@@ -31,7 +31,7 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
         };
         if let Some(cursor) = &request.cursor {
             let start = TopicName::from(cursor.topic_name.to_string());
-            // The cursor must point to one of the requested topics.
+            // Reject a cursor that has a negative partition index or names a topic that was not requested.
             if cursor.partition_index < 0 || !(all_topics || names.contains(&start)) {
                 return reject(&request, ErrorCode::InvalidRequest).into();
             }

@@ -190,7 +190,7 @@ impl Node {
                 Some((topic, is_authorized)) if *topic == key.topic => is_authorized,
                 _ => match &key.topic {
                     TopicKey::Name(name) => rights.topic(AclOperation::Read, name),
-                    // Unknown ids pass here, and fail later with UNKNOWN_TOPIC_ID.
+                    // Treat an unknown topic id as authorized, so that the read fails with UNKNOWN_TOPIC_ID.
                     TopicKey::Id(id) => {
                         let topic = published.image.topic_by_id(*id);
                         topic.is_none_or(|topic| rights.topic(AclOperation::Read, &topic.name))

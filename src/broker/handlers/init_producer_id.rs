@@ -35,7 +35,7 @@ impl Handle<InitProducerIdRequest> for Node {
         }
         let expected =
             ProducerIdAndEpoch { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
-        // Producer id and epoch must be both set or both unset.
+        // Reject a producer id without an epoch, and an epoch without a producer id.
         if (expected.id == ProducerId::NONE) != (expected.epoch == ProducerEpoch::NONE) {
             return respond(Err(ErrorCode::InvalidRequest)).into();
         }

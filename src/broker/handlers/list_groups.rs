@@ -30,7 +30,8 @@ impl Handle<ListGroupsRequest> for Node {
                     Ok(Response::ListGroups(groups)) => {
                         response.groups.extend(groups.into_iter().filter(&is_visible).map(to_response));
                     }
-                    // Skip a `__consumer_offsets` partition that has moved: the new coordinator lists those groups.
+                    // Skip a `__consumer_offsets` partition that this broker no longer leads: the new coordinator lists
+                    // that partition's groups.
                     Err(ErrorCode::NotCoordinator) => {}
                     Ok(_) => {
                         return ListGroupsResponse::default()

@@ -32,7 +32,8 @@ const STATES: [&str; 8] = [
 const REGEX_SIZE_LIMIT: usize = 1 << 20;
 
 /// The syntax that starts a potentially large character class, or combines two. Building a class may take kilobytes of
-/// memory, and milliseconds if it is case-insensitive. This happens before [`REGEX_SIZE_LIMIT`] is checked.
+/// memory, and milliseconds if it is case-insensitive. Classes are built before [`REGEX_SIZE_LIMIT`] is checked, so
+/// they need a limit of their own.
 const CLASS_SYNTAX: [&str; 8] = ["[", r"\p", r"\P", r"\w", r"\W", "&&", "--", "~~"];
 
 /// The maximum number of occurrences of [`CLASS_SYNTAX`] in a regular expression.
@@ -78,7 +79,7 @@ impl Handle<ListTransactionsRequest> for Node {
 struct Filter {
     producer_ids: BTreeSet<ProducerId>,
     states: BTreeSet<String>,
-    /// Transactions that started before this time; all if `None`.
+    /// If set, only transactions that started before this time match.
     started_before: Option<Timestamp>,
     id: Option<Regex>,
 }

@@ -39,7 +39,8 @@ impl Handle<MetadataRequest> for Node {
         let published = self.published();
         let (image, rights) = (&published.image, self.authorization(context));
         let mut topics = Vec::new();
-        // Unauthorized topics come last in the response, with only the name or id that the client sent.
+        // Collect unauthorized topics separately. They come last in the response, with only the name or id that the
+        // client sent.
         let mut denied = Vec::new();
         match requested {
             None => {

@@ -53,7 +53,7 @@ impl Handle<OffsetCommit> for Node {
             if missing.is_empty() {
                 return OffsetCommitResponse::default().with_topics(committed);
             }
-            // Unknown and unauthorized partitions come first in the response.
+            // Append the coordinator's results, so that unknown and unauthorized partitions come first.
             missing.extend(committed);
             merge_topics(missing)
         })

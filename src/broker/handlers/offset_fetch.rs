@@ -96,8 +96,8 @@ impl Node {
         }
         let published = self.published();
         let mut unknown = Vec::new();
-        // Apache Kafka repeats duplicate partitions in the response. Here they are dropped from long requests, because
-        // an offset's metadata may be a thousand times the size of its request entry.
+        // Apache Kafka repeats duplicate partitions in the response. If the request is long, drop the duplicates to
+        // limit the response size: an offset's metadata may be a thousand times the size of its request entry.
         let requested = group.topics.iter().flatten().map(|topic| topic.partition_indexes.len()).sum::<usize>();
         let mut seen = BTreeSet::new();
         let mut is_new = |partition| requested <= LONG_REQUEST_ENTRIES || seen.insert(partition);
@@ -163,7 +163,7 @@ impl GroupFetch {
                         return None;
                     }
                     if by_id && topic.id.is_zero() {
-                        // Look up the missing id by name. Offsets of a deleted topic are left out.
+                        // The coordinator returned no topic id, so look it up by name. Skip a deleted topic.
                         topic.id = image.image.topic(&topic.name)?.id;
                     }
                     Some(to_topic_response(topic, by_id))

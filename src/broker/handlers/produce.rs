@@ -154,8 +154,8 @@ fn append_response(appended: &LogAppendInfo) -> PartitionProduceResponse {
 
 impl Node {
     /// Waits briefly for topic ids that are not in the metadata yet. A client may have learned of a new topic from
-    /// another broker. Without the wait, its first batch could fail with UNKNOWN_TOPIC_ID and be overtaken by a later
-    /// one.
+    /// another broker. Without the wait, the client's first batch could fail with UNKNOWN_TOPIC_ID and be overtaken by
+    /// a later one.
     async fn wait_for_topics(&self, topics: &[TopicProduceData]) {
         let is_known = || {
             let published = self.published();
@@ -386,8 +386,8 @@ fn is_one_batch(records: &[u8]) -> bool {
     end_of(0).is_some_and(|end| records.get(16) == Some(&2) && end_of(end).is_none())
 }
 
-/// Returns true if the first batch of any partition is transactional. Fails if a partition's records do not start with
-/// a valid batch header, which rejects the whole request (`RequestUtils.hasTransactionalRecords`,
+/// Returns true if the first batch of any partition is transactional. Fails if it first finds a batch header with an
+/// invalid length or magic; the caller then rejects the whole request (`RequestUtils.hasTransactionalRecords`,
 /// `ByteBufferLogInputStream`).
 fn has_transactional(request: &ProduceRequest) -> Result<bool, BatchError> {
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);

@@ -1,5 +1,5 @@
 //! WriteTxnMarkers v1 and v2: ends transactions on partitions that this broker leads, for their transaction coordinator
-//! or for an administrator (KIP-98, KIP-664). Responds when the markers are committed.
+//! or for an administrator (KIP-98, KIP-664). Responds when the ISR has replicated the markers.
 //!
 //! Markers for `__consumer_offsets` go through the group coordinator of the partition, which applies or drops the
 //! offsets of the transaction.

@@ -73,7 +73,7 @@ impl Case {
         self.partition.become_leader(NodeId(1), leadership, 60_000).unwrap();
     }
 
-    /// Simulates a fetch by a follower that has caught up. Returns true if it is proposed for the ISR.
+    /// Simulates a fetch by a follower that has caught up. Returns true if the follower is proposed for the ISR.
     fn fetch(&self, follower: i32) -> bool {
         let fetch = FollowerFetch {
             follower: NodeId(follower),

@@ -24,11 +24,11 @@ struct Measured {
 pub struct Rates {
     /// Busy seconds per second, summed over the runtime's worker threads.
     pub busy: Rate,
-    /// Records of the metadata log.
+    /// Metadata log records per second.
     pub metadata_records: Rate,
-    /// Commits of the metadata log.
+    /// Metadata log commits per second.
     pub commits: Rate,
-    /// Time spent on metadata log commits, in milliseconds.
+    /// Time spent on metadata log commits, in milliseconds per second.
     pub commit_ms: Rate,
 }
 

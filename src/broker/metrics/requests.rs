@@ -9,7 +9,8 @@ use crate::node::Node;
 /// The index of follower fetches in the request metrics. Other requests are indexed by their API key.
 pub const FETCH_FOLLOWER: usize = telemetry::RequestMetrics::SLOTS - 1;
 
-/// The values of `BrokerState`. Metrics are served only once the broker is running.
+/// Values of the `BrokerState` metric. The startup states are omitted, because metrics are served only once the broker
+/// is running.
 const RUNNING: f64 = 3.0;
 const SHUTTING_DOWN: f64 = 6.0;
 

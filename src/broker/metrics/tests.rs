@@ -103,8 +103,8 @@ async fn the_traffic_for_the_metadata_log_is_counted() {
     let page = NodePages::new(broker.metrics_sources().unwrap(), Console::default()).collect().await;
     let [requests, responses, sent, received] = ["request", "response", "outgoing_byte", "incoming_byte"]
         .map(|name| value(&page, &format!("kafka_server_raftchannelmetrics_{name}_total")));
-    assert!(responses > 0.0 && (requests - responses).abs() <= 1.0, "{requests} {responses}");
-    assert!(sent > 50.0 * requests && received > 50.0 * responses, "{sent} {received}");
+    assert!(responses > 0.0 && (requests - responses).abs() <= 1.0, "{requests} requests, {responses} responses");
+    assert!(sent > 50.0 * requests && received > 50.0 * responses, "sent {sent} bytes, received {received}");
     assert_eq!(value(&page, "kafka_server_raftmetrics_current_vote"), -1.0);
     broker.stop().await.unwrap();
     controller.stop().await.unwrap();
@@ -121,7 +121,7 @@ async fn groups_with_long_names_are_omitted_to_limit_the_scrape_size() {
     }
     commit(&mut client, "billing", 0, 0).await;
     let page = NodePages::new(running.metrics_sources().unwrap(), Console::default()).collect().await;
-    assert!(page.len() < 64 << 20, "{} bytes", page.len());
+    assert!(page.len() < 64 << 20, "the page should be under 64 MiB, but has {} bytes", page.len());
     assert_eq!(value(&page, "ottla_consumergroups_omitted"), 10.0);
     assert_eq!(value(&page, "kafka_consumergroup_lag_sum{consumergroup=\"billing\",topic=\"orders\"}"), 0.0);
     running.stop().await.unwrap();

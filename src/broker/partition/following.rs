@@ -75,7 +75,7 @@ impl Partition {
         self.while_following(epoch, || Ok(self.log().truncate_to(offset, now).map(drop)?))
     }
 
-    /// Deletes all records and restarts the log at `offset`: the leader of `epoch` has no records below it
+    /// Deletes all records and restarts the log at `offset`, below which the leader of `epoch` has no records
     /// (`truncateFullyAndStartAt`).
     ///
     /// # Errors

@@ -18,7 +18,7 @@ const LAST_STEPS: usize = 4;
 /// Maximum number of bytes copied per step while appends are blocked.
 const LAST_BYTES: usize = 256 << 10;
 
-/// A future log, and the progress of its promotion.
+/// A future log, and the progress of its promotion to the current log.
 #[derive(Debug)]
 pub struct FutureReplica {
     pub log: Arc<Log>,

@@ -15,7 +15,7 @@ use crate::topic_settings::TopicSettings;
 
 impl Node {
     /// Sets a changed `min.insync.replicas` before the partition changes in the same delta are applied: a new leader
-    /// must not commit anything with the old value.
+    /// must not advance the high watermark based on the old value.
     pub(super) fn prepare_min_isr(&self, image: &Image, delta: &Delta, has_new_defaults: bool) {
         let config = self.config();
         for (id, partitions) in &delta.topics {
@@ -29,8 +29,8 @@ impl Node {
         }
     }
 
-    /// Applies changed topic configurations. `has_new_defaults` means that the broker configuration has changed. It
-    /// provides the topic defaults, so all topics are updated in that case.
+    /// Applies changed topic configurations. `has_new_defaults` means that the broker configuration has changed. In
+    /// that case all topics are updated, because their defaults come from the broker configuration.
     pub(super) fn apply_configs(&self, image: &Image, delta: &Delta, has_new_defaults: bool) {
         if delta.configs.iter().any(|resource| resource.kind == ResourceType::CLIENT_METRICS) {
             self.metrics.clients.set_subscriptions(subscriptions(image));

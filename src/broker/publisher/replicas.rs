@@ -41,8 +41,8 @@ impl Node {
         }
     }
 
-    /// Makes these partitions leaders or followers, and opens missing logs, including those that were `unopened`
-    /// before. Returns the partitions to fetch from their leaders.
+    /// Makes these partitions leaders or followers, and opens missing logs, including those in `unopened`, which failed
+    /// to open earlier. Returns the partitions to fetch from their leaders.
     pub(super) fn apply_topics(
         &self,
         image: &Image,
@@ -119,7 +119,8 @@ impl Node {
     /// Handles a log that cannot be opened: its partition is offline.
     fn log_not_opened(&self, at: &TopicPartition, it: &LogToOpen<'_>, error: &CreateError, unopened: &Unopened) {
         let id = it.topic.id;
-        // Do not retry failed directories or damaged logs: only a new directory assignment can help.
+        // Schedule a retry, unless the directory has failed or the log is damaged: then only a new directory assignment
+        // can help.
         if !matches!(error, CreateError::Offline(_) | CreateError::Corrupt(_)) {
             self.partitions.add_unopened(id, at.partition);
         }
@@ -170,8 +171,8 @@ impl Node {
         self.config().replication.lag_time_max_ms
     }
 
-    /// Deletes the logs of deleted topics, so that their names are free. The partitions stay until the new image is
-    /// published: without them, requests for a topic in the old image would fail with KAFKA_STORAGE_ERROR.
+    /// Deletes the logs of deleted topics, so that new topics can reuse their names. The partitions stay until the new
+    /// image is published: without them, requests for a topic in the old image would fail with KAFKA_STORAGE_ERROR.
     pub(super) fn delete_logs(&self, before: &Image, image: &Image, delta: &Delta) {
         let is_gone = |id: &&TopicId| image.topic_by_id(**id).is_none();
         for topic in delta.topics.keys().filter(is_gone).filter_map(|id| before.topic_by_id(*id)) {

@@ -1,5 +1,5 @@
-//! Tests of the publisher, which applies metadata changes to the broker. It retries after failures, and does not delay
-//! the controller on the same node even when it is slow.
+//! Tests of the publisher, which applies metadata changes to the broker. It retries after failures, and a slow
+//! publisher does not delay the controller on the same node.
 
 mod histories;
 

@@ -15,7 +15,7 @@ use super::*;
 
 const CHUNK: (&str, &str) = ("replica.fetch.max.bytes", "20000");
 
-/// Creates two log directories for a broker.
+/// Returns a temporary directory, and a `log.dirs` value with two paths inside it.
 fn two_log_dirs() -> (tempfile::TempDir, String) {
     let root = tempfile::tempdir().unwrap();
     let dirs = ["a", "b"].map(|name| root.path().join(name).display().to_string()).join(",");
@@ -45,7 +45,7 @@ async fn alter(of: &Running, topic: &'static str, index: i32, to: &std::path::Pa
     ErrorCode::from_code(response.results[0].partitions[0].error_code).unwrap()
 }
 
-/// Returns whether each log of partition 0 is a future log, and its lag.
+/// Returns, for each log of partition 0, whether it is a future log and its offset lag.
 async fn describe_log_dirs(of: &Running) -> Vec<(bool, i64)> {
     let response =
         send(of.addresses()[0], 4, DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None))).await;
@@ -147,8 +147,8 @@ async fn a_lost_assignment_is_sent_again_even_while_records_are_appended() {
     assert_eq!(alter(&pair.follower, TOPIC, 0, &other_log_dir(&pair.follower, 0)).await, ErrorCode::None);
     let future = copy.future().unwrap();
     until("the assignment is sent to the controller", || future.directory().is_some()).await;
-    // Simulate a lost directory assignment by removing it from `pending_assignments`. Meanwhile, keep waking the move,
-    // as appends do.
+    // Simulate a lost directory assignment by removing it from `pending_assignments`. Meanwhile, keep waking the task
+    // that moves the replica, as appends do.
     let has_retried = AtomicBool::new(false);
     let appends = async {
         while !has_retried.load(Ordering::Relaxed) {
@@ -197,7 +197,7 @@ async fn a_throttled_move_is_slow_and_can_be_cancelled() {
     until("all replicas have deleted the records", || partition.low_watermark() == Ok(Offset(2))).await;
     assert_eq!(describe_log_dirs(&pair.leader).await, [(false, 0)]);
     assert_eq!(log_dir_of(&pair.leader, 0), here);
-    // Start the move again, and stop the node while it is in progress.
+    // Start the move again, and stop the node before the move completes.
     assert_eq!(alter(&pair.leader, TOPIC, 0, &there).await, ErrorCode::None);
     let future = partition.future().unwrap();
     until("some records are copied again", || future.log.end_offset() > Offset(0)).await;

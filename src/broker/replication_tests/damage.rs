@@ -57,7 +57,7 @@ async fn fetches_of_damaged_records_fail_and_everything_else_works() {
             assert_eq!(pair.produce_to(index, b"value", 1, 10_000).await, (ErrorCode::None, offset));
         }
     }
-    // Overwrites the magic byte of the third batch; all batches have the same size.
+    // Overwrite the magic byte of the third batch; all batches have the same size.
     let log = pair.replica(&pair.leader).log();
     let path = log.dir().join("00000000000000000000.log");
     let file = std::fs::File::options().write(true).open(path).unwrap();
@@ -69,7 +69,7 @@ async fn fetches_of_damaged_records_fail_and_everything_else_works() {
     assert_eq!(
         pair.offset_at(0, 1 << 40).await.0,
         ErrorCode::None,
-        "no record has such a late timestamp, so no record is read"
+        "a lookup beyond the latest timestamp should succeed, because it reads no records"
     );
     assert_eq!(pair.offset_at(0, 1).await, (ErrorCode::None, 0));
     let (error, bytes) = pair.consume(1, 3).await;
@@ -78,7 +78,7 @@ async fn fetches_of_damaged_records_fail_and_everything_else_works() {
     assert_eq!(pair.produce_to(1, b"value", 1, 10_000).await, (ErrorCode::None, 5));
     assert!(!node(&pair.leader).logs.has_offline());
 
-    // A follower gets the records before the damage, and all of the other partition.
+    // Let the follower fetch. It should copy partition 0 up to the damage, and all of partition 1.
     pair.send_heartbeat().await;
     pair.publish_to_follower().await;
     let end = |index| {

@@ -1,4 +1,4 @@
-//! Throttled replicas that lag are copied slowly, and other replicas are not (KIP-73).
+//! Throttled replicas that lag are copied slowly, and all other replicas at full speed (KIP-73).
 
 use controller::{ConfigChange, IncrementalAlterConfigs};
 use metadata::{ConfigResource, ResourceType};
@@ -45,9 +45,9 @@ async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate: &str)
     let (took, end) = (begun.elapsed_ms(), pair.end(0));
     assert!(end < BATCHES && took < 3_000, "only partition 0 should be throttled; partition 1 took {took} ms");
     until("partition 0 is copied", || pair.end(0) == BATCHES).await;
-    // 300,000 bytes at 100,000 per second would take 3 s. Expect less, because the first second's quota and one more
-    // batch are sent without delay.
-    assert!(begun.elapsed_ms() >= 1_600, "{} ms", begun.elapsed_ms());
+    // 300,000 bytes at 100,000 per second would take 3 s. Require only 1.6 s, because the first second's quota and one
+    // more batch are sent without delay.
+    assert!(begun.elapsed_ms() >= 1_600, "the throttled copy should be slow, but took {} ms", begun.elapsed_ms());
     until("the follower is in the ISR again", || pair.isr() == [1, 2]).await;
 
     // In-sync replicas are never throttled, so the same amount of data must now replicate quickly.
@@ -55,7 +55,7 @@ async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate: &str)
     for offset in 0..BATCHES {
         assert_eq!(pair.produce_to(0, &[0; BATCH], -1, 10_000).await, (ErrorCode::None, BATCHES + offset));
     }
-    assert!(begun.elapsed_ms() < 1_500, "{} ms", begun.elapsed_ms());
+    assert!(begun.elapsed_ms() < 1_500, "in-sync replication should be fast, but took {} ms", begun.elapsed_ms());
     pair.stop().await;
 }
 

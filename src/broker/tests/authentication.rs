@@ -137,7 +137,8 @@ async fn a_session_expires_unless_the_client_reauthenticates() {
         client::connect("127.0.0.1", port, &ChannelBuilder::default(), -1, deadline).await.unwrap();
     exchange(&lazy, &mut lazy_responses, &frame(1, &handshake)).await;
     exchange(&lazy, &mut lazy_responses, &authenticate(b"\0bob\0b")).await;
-    // Re-authentications must be a second apart, so pause between them. The first may follow the login at once.
+    // Re-authentications must be at least one second apart, so pause between them. No pause is needed after the initial
+    // login.
     for pause_ms in [0, 1_100, 1_100] {
         exchange(&requests, &mut responses, &frame(1, &handshake)).await;
         let response = exchange(&requests, &mut responses, &authenticate(b"\0bob\0b")).await;

@@ -117,7 +117,7 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     assert!(started.elapsed_ms() < 400, "{}", started.elapsed_ms());
     limited.send(3, &ApiVersionsRequest::default().with_client_software_name(text("a"))).await;
     assert!(started.elapsed_ms() >= 450, "{}", started.elapsed_ms());
-    // An acks=0 request gets no response, but is still throttled.
+    // An acks=0 request gets no response, so check that it is throttled by timing the next request.
     limited.request(9, &produce(0, 15)).await;
     let started = monotonic();
     limited.send(3, &ApiVersionsRequest::default().with_client_software_name(text("a"))).await;

@@ -37,7 +37,7 @@ async fn send<R: Request>(port: u16, version: i16, request: R) -> R::Response {
     TestClient::connect((Ipv4Addr::LOCALHOST, port).into()).await.send(version, version, &request).await
 }
 
-/// Returns the wall clock of a node when it starts.
+/// Returns the wall-clock time at which the node with index `at` starts.
 fn start_time(at: usize) -> Timestamp {
     const WEEK_MS: i64 = 7 * 86_400_000;
     Timestamp(1_900_000_000_000 + at as i64 * WEEK_MS)
@@ -228,7 +228,7 @@ async fn a_broker_whose_directories_are_cordoned_gets_no_partitions() {
         // Retry until the result is the expected one: the controller learns of the cordoned directories from a broker
         // heartbeat, which may not have arrived yet.
         while error_codes.last() != Some(&expected.code()) {
-            assert!(error_codes.len() < 500, "{error_codes:?}");
+            assert!(error_codes.len() < 500, "CreateTopics should reflect the new config: {error_codes:?}");
             let topic = name(&format!("topic-{round}-{}", error_codes.len())).into();
             let topic_request =
                 CreatableTopic::default().with_name(topic).with_num_partitions(1).with_replication_factor(1);

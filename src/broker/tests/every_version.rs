@@ -1,4 +1,5 @@
-//! Requests over a socket: every advertised version of every API has a response that the codec can decode.
+//! Requests over a socket: every advertised version of every API has a response that the codec (`kafka-protocol`) can
+//! decode.
 
 #[path = "../test_client.rs"]
 mod test_client;
@@ -25,7 +26,7 @@ async fn node(dir: &tempfile::TempDir) -> Running {
     Running::start(NodeConfig::from_settings(settings).unwrap()).await.unwrap()
 }
 
-/// Connects to a node, from a thread that may block.
+/// Connects to a node. Call it only from a thread that may block.
 fn connect(address: SocketAddr) -> TestClient {
     Handle::current().block_on(TestClient::connect(address))
 }
@@ -34,7 +35,8 @@ fn send<R: Request>(client: &mut TestClient, version: i16, layout: i16, request:
     Handle::current().block_on(client.send(version, layout, request))
 }
 
-/// Sends the request in every advertised version of the API. Versions above `newest_layout` are encoded like that one.
+/// Sends the request in every advertised version of the API. Versions above `newest_layout` reuse the encoding of
+/// `newest_layout`.
 fn send_all_versions<R: Request>(stream: &mut TestClient, newest_layout: i16, request: impl Fn(i16) -> R) {
     let api = broker::apis::APIS.iter().find(|api| api.key as i16 == R::KEY).unwrap();
     for version in api.min..=api.max.min(newest_layout) {
@@ -339,11 +341,11 @@ async fn unknown_versions_of_api_versions_get_a_version_0_response() {
     let address = node.addresses()[0];
     let client = host::task::blocking(move || {
         let mut stream = TcpStream::connect(address).unwrap();
-        // ApiVersions v99 with a v2 header and an arbitrary body.
+        // Send ApiVersions v99 with a v2 header and an arbitrary body.
         stream.write_all(&[0, 0, 0, 14, 0, 18, 0, 99, 0, 0, 0, 9, 0xff, 0xff, 0, 1, 2, 3]).unwrap();
         let mut frame = [0; 20];
         stream.read_exact(&mut frame).unwrap();
-        // Correlation id, no tags; UNSUPPORTED_VERSION; one API: ApiVersions v0 to v4 (KIP-511).
+        // Expect a header without tagged fields, then UNSUPPORTED_VERSION and one API: ApiVersions v0 to v4 (KIP-511).
         assert_eq!(frame, [0, 0, 0, 16, 0, 0, 0, 9, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
         // Send ApiVersions v0 to check that the connection is still open.
         stream.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 10, 0xff, 0xff]).unwrap();
@@ -352,7 +354,7 @@ async fn unknown_versions_of_api_versions_get_a_version_0_response() {
         let mut response = vec![0; u32::from_be_bytes(length) as usize];
         stream.read_exact(&mut response).unwrap();
         assert_eq!(response[..6], [0, 0, 0, 10, 0, 0]);
-        // Produce v2 is advertised for librdkafka's sake only. Sending it closes the connection.
+        // Send Produce v2 and expect a disconnect: that version is advertised for librdkafka's sake, but not served.
         stream.write_all(&[0, 0, 0, 12, 0, 0, 0, 2, 0, 0, 0, 9, 0xff, 0xff, 0, 0]).unwrap();
         assert_eq!(stream.read(&mut [0; 4]).unwrap(), 0);
     });
@@ -389,7 +391,7 @@ fn consumer_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid)
         .with_rebalance_timeout_ms(5_000)
         .with_subscribed_topic_names(Some(vec![name()]))
         .with_topic_partitions(Some(vec![]));
-    // The client generates the member id from version 1 on.
+    // Leave the member id empty in v0, where the coordinator generates it. From v1 on, the client must supply one.
     let member = match version {
         0 => StrBytes::default(),
         _ => StrBytes::from_static_str("me"),

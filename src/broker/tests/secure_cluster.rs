@@ -146,7 +146,7 @@ async fn nodes_log_in_to_each_other() {
             }
             assert!(host::clock::monotonic() < deadline, "{response:?}");
         };
-        // The record is acknowledged only after both followers have logged in to this broker and fetched it.
+        // Produce with acks=all: success proves that both followers have logged in to this broker and fetched.
         assert_eq!(produce(&mut client, led).await, 0);
     }
     cluster.stop().await;
@@ -166,7 +166,8 @@ async fn the_controller_authorizes_the_principal_in_an_envelope() {
         .with_permission_type(allow);
     let request = CreateAclsRequest::default().with_creations(vec![acl]);
     assert_eq!(cluster.log_in(0, "node").await.call(&request, deadline()).await.unwrap().results[0].error_code, 0);
-    // Two of the brokers forward Alice's requests while logged in as a super user. Her ACLs must still apply.
+    // Try every node. Two of them forward Alice's requests to the active controller while logged in as a super user,
+    // but her ACLs must still apply.
     for at in 0..3 {
         let mut alice = cluster.log_in(at, "alice").await;
         assert_eq!(create(&mut alice, &format!("alice-{at}")).await, 0);

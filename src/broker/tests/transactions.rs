@@ -68,7 +68,7 @@ impl Client {
         assert_eq!(created.topics[0].error_code, 0, "{created:?}");
     }
 
-    /// Initializes the producer, retrying until its coordinator has loaded and its last transaction is complete.
+    /// Initializes the producer, retrying until the coordinator has loaded and the previous transaction is complete.
     fn init(&mut self, version: i16) -> Producer {
         let find = FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![text(ID)]);
         assert_eq!(self.send(4, &find).coordinators[0].error_code, 0);
@@ -209,7 +209,7 @@ async fn transactions_work_in_every_version() {
             assert_eq!(client.read(1, READ_COMMITTED).0, committed, "the open transaction should be invisible");
             let is_committed = version % 2 == 1;
             let next = client.end(version, producer, is_committed).unwrap();
-            // EndTxn v5 bumps the epoch for the next transaction (KIP-890).
+            // Check the returned epoch only for EndTxn v5, which bumps it for the next transaction (KIP-890).
             let expected = if version == 5 { Producer { epoch: producer.epoch + 1, ..producer } } else { next };
             assert_eq!(next, expected);
             assert_eq!(client.until_complete(), if is_committed { "CompleteCommit" } else { "CompleteAbort" });
@@ -261,7 +261,7 @@ async fn a_second_producer_fences_the_first() {
         assert_eq!(
             client.end(1, first, true),
             Err(ErrorCode::InvalidProducerEpoch.code()),
-            "EndTxn v1 predates PRODUCER_FENCED"
+            "EndTxn v1 should return INVALID_PRODUCER_EPOCH, because it predates PRODUCER_FENCED"
         );
         assert_eq!(client.end(4, first, true), Err(ErrorCode::ProducerFenced.code()));
         let fenced = ErrorCode::InvalidProducerEpoch.code();
@@ -312,7 +312,7 @@ async fn describe_transactions_returns_errors_once_the_response_is_too_large() {
             assert_eq!(client.send(7, &CreateTopicsRequest::default().with_topics(topics)).topics[0].error_code, 0);
             assert_eq!(client.add_partitions(3, producer, &name), [0; PARTITIONS as usize]);
         }
-        // Each description takes about 2,600 bytes, so 40,000 of them exceed the response size limit.
+        // Exceed the response size limit by describing the transaction 40,000 times, at about 2,600 bytes each.
         let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![text(ID).into(); 40_000]);
         let states = client.send(0, &request).transaction_states;
         assert_eq!(states[0].topics.len(), 10);

@@ -18,7 +18,8 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 
 use crate::node::Node;
 
-/// A request takes no more markers once it has this many partitions. Its last marker may exceed the limit.
+/// A request takes no more markers once it has this many partitions. The last marker may take the request over this
+/// limit.
 const MAX_PARTITIONS: usize = 10_000;
 
 /// Results by partition. A partition without an entry needs a retry.

@@ -93,8 +93,8 @@ async fn send_all(node: Arc<Node>, broker: Arc<CoordinatorBroker>) {
     }
 }
 
-/// Sends a request to the coordinators of a broker. Returns `None` if there is no response, or the broker has been
-/// fenced: its coordinators move to other brokers, so waiting for the timeout would only delay producers.
+/// Sends a request to the coordinators of a broker. Returns `None` if there is no response, or as soon as the broker is
+/// fenced. A fenced broker's coordinators move to other brokers, so waiting for the timeout would only delay producers.
 async fn send(
     node: &Node,
     broker: &CoordinatorBroker,

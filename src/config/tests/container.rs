@@ -75,6 +75,7 @@ fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
     assert_eq!(found["controller.quorum.voters"], "7@127.0.0.1:9094");
     let config = NodeConfig::from_settings(found).unwrap();
     assert!(config.is_broker && config.is_controller);
-    // Brokers that share a ZooKeeper must be rejected, or each would become a separate cluster.
+    // Expect an error for a ZooKeeper on another host: otherwise the brokers that share it would each form a separate
+    // cluster.
     assert!(of("zookeeper:2181").unwrap_err().to_string().contains("ZooKeeper at zookeeper:2181 is not supported"));
 }

@@ -1,4 +1,4 @@
-//! The table of keys, compared with Apache Kafka's declarations. Only the documentation differs.
+//! Compares the table of configuration keys with Apache Kafka's declarations. Only the documentation differs.
 
 use config::{Default, Key, Scope, Update, dynamic_only, keys};
 

@@ -21,15 +21,17 @@ pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bo
     }
     let proposed = NodeConfig::from_layers(layers, false).map_err(AlterConfigError::request)?;
     check_reconfiguration(node, &proposed).map_err(|text| {
-        // Reproduce Kafka's garbled message: it uses the wrong constructor, so the cause appears as the invalid value.
+        // Reproduce Kafka's garbled message. Kafka calls the wrong `ConfigException` constructor, so the cause appears
+        // as the invalid value.
         AlterConfigError::request(format!(
             "Invalid value org.apache.kafka.common.config.ConfigException: {text} for configuration Invalid dynamic configuration"
         ))
     })
 }
 
-/// Validates each dynamic broker config by itself: whether the key is dynamic at this level, its type and its
-/// validator. Unknown names are accepted, as plug-ins may define them.
+/// Validates each dynamic broker config in isolation. The key must be dynamic at this level (per-broker or
+/// cluster-wide), and the value must have the right type and pass the key's validator. Unknown names are accepted, as
+/// plug-ins may define them.
 ///
 /// # Errors
 /// `INVALID_REQUEST`, the code that Kafka's brokers return (KAFKA-13609).

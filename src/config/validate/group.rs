@@ -23,7 +23,8 @@ pub fn validate_group_configs(node: &NodeConfig, new: &Settings) -> Result<(), A
     check_names(Scope::Group, new, "Unknown group config name: ").map_err(AlterConfigError::config)?;
     let r = resolve_group(node, new).map_err(AlterConfigError::config)?;
     for (name, min, max) in GROUP_BOUNDS {
-        // Skip assignment intervals that the group does not override: they come from the dynamic broker config.
+        // Skip assignment intervals that the group does not override: they come from the broker config, which is
+        // validated separately.
         if name.ends_with("assignment.interval.ms") && !new.contains_key(*name) {
             continue;
         }
@@ -47,15 +48,16 @@ pub fn validate_group_configs(node: &NodeConfig, new: &Settings) -> Result<(), A
     Ok(())
 }
 
-/// Returns the effective value of a group override: clamped to the broker's bounds, which may have changed since it was
-/// set (`GroupConfig.evaluate`).
+/// Returns the effective value of a group override: clamped to the broker's bounds, which may have changed since the
+/// override was set (`GroupConfig.evaluate`).
 pub fn bounded_group_value(node: &NodeConfig, name: &str, value: i64) -> i64 {
     let Some((_, min, max)) = GROUP_BOUNDS.iter().find(|(key, ..)| *key == name) else { return value };
     let least = min.and_then(|key| node.resolved.long(key)).unwrap_or(i64::MIN);
     value.min(node.resolved.long(max).unwrap_or(i64::MAX)).max(least)
 }
 
-/// Group keys with the broker keys of their minimum and maximum, in the order of Kafka's checks.
+/// Each bounded group config, with the broker configs that hold its minimum and maximum, in the order of Kafka's
+/// checks.
 static GROUP_BOUNDS: &[(&str, Option<&str>, &str)] = &[
     (
         "consumer.heartbeat.interval.ms",

@@ -61,7 +61,7 @@ fn electing_a_leader_clears_the_elr_if_min_isr_is_1() {
     let mut script = without_leader();
     send(&mut script, "min isr", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
     script.text();
-    // Broker 2 becomes leader and can commit records alone. So broker 3 must not be elected once broker 2 is fenced.
+    // Let broker 2 lead, then fence it. It may have committed records alone, so broker 3 must not be elected.
     send_heartbeat(&mut script, 2);
     fence(&mut script, 2);
     send_heartbeat(&mut script, 3);

@@ -177,7 +177,8 @@ pub(super) fn go_silent(script: &mut Script, broker: i32) {
     pass_seconds(script, 7, &others);
 }
 
-/// Returns the transcript since the last call, without replies and without events that wrote no records.
+/// Returns the events logged since the transcript was last read, without replies and without events that wrote no
+/// records.
 pub(super) fn written_records(script: &mut Script) -> String {
     let text = script.text();
     let steps = text.split("> ").filter(|step| step.contains("\n+ "));

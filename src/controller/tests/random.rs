@@ -1,5 +1,5 @@
-//! Runs random sequences of events, and checks that the image stays consistent, no clean election loses committed
-//! records, and every reassignment ends.
+//! Runs random sequences of events, and checks that the metadata image stays consistent, no clean election loses
+//! committed records, and every reassignment ends.
 
 mod model_of_logs;
 

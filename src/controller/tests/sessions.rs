@@ -127,10 +127,10 @@ fn a_killed_broker_is_fenced_at_once() {
         < Reply { to: Token(7), body: BrokerUnreachable { fenced: false } }
     "#]]
     .assert_eq(&script.text());
-    // A heartbeat that was sent before the process ended does not unfence the broker.
+    // Deliver a late heartbeat, sent before the process ended. It should not unfence the broker.
     send_heartbeat(&mut script, 1);
     assert_eq!(written_records(&mut script), "");
-    // The next incarnation registers long before the session would have expired.
+    // Restart the broker. It should be able to register without waiting for the old session to expire.
     send(&mut script, "restart", Event::RegisterBroker(RegisterBroker { incarnation: id(9), ..registration(1) }));
     send_heartbeat(&mut script, 1);
     assert!(script.shard.latest().is_active(NodeId(1)));

@@ -1,4 +1,4 @@
-//! New partitions with manual or automatic replica assignments.
+//! Builds the records of new partitions, and validates their replica assignments.
 
 use metadata::Image;
 use metadata::records::PartitionRecord;

@@ -52,7 +52,7 @@ impl Controller {
         let partitions = |topic: &&NewTopic| match topic {
             topic if !topic.assignments.is_empty() => topic.assignments.len() as i64,
             topic if topic.partitions == -1 => i64::from(self.config.node.topics.num_partitions),
-            // Treat an invalid partition count as 1, because rejecting the topic also takes time.
+            // Count a topic with an invalid partition count as one partition: rejecting it also takes time.
             topic => i64::from(topic.partitions.max(1)),
         };
         topics.iter().map(partitions).sum::<i64>() > MAX_PARTITIONS

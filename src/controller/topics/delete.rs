@@ -25,14 +25,14 @@ impl Controller {
         let mut results = Vec::new();
         for topic in &request.topics {
             if topic.name.is_none() && both_ways.contains(&topic.id) {
-                continue; // Also requested by name: that entry gets the result.
+                continue; // Skip the id: the topic is also requested by name, and that entry gets the result.
             }
             let duplicated = match &topic.name {
                 Some(name) => topic.id.is_zero() && names_twice.contains(name.as_str()),
                 None => ids_twice.contains(&topic.id),
             };
             if duplicated && !reported.insert(topic) {
-                continue; // All duplicates share one result.
+                continue; // Report a duplicated topic only once.
             }
             let outcome = match duplicated {
                 true => outcome(topic, Err(if topic.name.is_some() { duplicate() } else { duplicate_id() })),

@@ -1,5 +1,5 @@
-//! Tests of the handlers against a real quorum. Some replace the status or the image that the handlers see, to freeze
-//! states that normally last only a moment.
+//! Tests of the handlers against a real quorum. Some tests replace the quorum status or the metadata image that the
+//! handlers see, to freeze states that normally last only a moment.
 
 use std::time::Duration;
 

@@ -27,7 +27,7 @@ pub struct VoterTransport {
 /// One of the two channels to another voter.
 struct VoterChannel {
     listener: Arc<Listener>,
-    /// The connection for new messages.
+    /// The send queue of the connection that new messages use.
     current: Mutex<Option<mpsc::Sender<PendingMessage>>>,
 }
 

@@ -1,4 +1,5 @@
-//! One connection to a broker, at any of its endpoints: how it is established, and how it ends.
+//! A connection that the controller opens to a broker to learn whether the broker is alive. It may use any of the
+//! broker's endpoints.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;

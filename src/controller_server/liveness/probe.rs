@@ -1,4 +1,5 @@
-//! Watches one incarnation of a broker over a dedicated connection, and sends evidence of its death to the controller.
+//! Watches one incarnation of a broker over a dedicated connection, and sends evidence of the broker's death to the
+//! controller.
 //!
 //! `src/controller/unreachable.rs` defines what counts as evidence, and why. The end of a connection is reported at
 //! once, and the next connection is tried at once, so that a killed process is detected within milliseconds.
@@ -31,7 +32,8 @@ struct ConnectionHistory {
     /// A connection ended and the next one was refused, so any later listener at the broker's address is a new
     /// incarnation.
     is_dead: bool,
-    /// The leader epoch in which the broker's death was reported. This node was the active controller in that epoch.
+    /// The quorum's leader epoch in which the broker's death was reported. This node was the active controller in that
+    /// epoch.
     reported_in: Option<LeaderEpoch>,
     /// The last established connection was closed by the broker's side.
     was_closed: bool,
@@ -62,8 +64,8 @@ impl RetryDelay {
 pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
     let mut status = quorum.watch_status();
     let report = async |evidence| {
-        // Only the active controller takes evidence. If this node becomes active later, the loop below reports the
-        // evidence that still holds.
+        // Skip the report unless this node is the active controller. If this node becomes active later, the loop below
+        // reports the evidence that still holds.
         if !quorum.status().active {
             return;
         }
@@ -123,8 +125,8 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                     tracing::debug!(broker = %broker.broker_id, "the broker closed a connection");
                     let next_delay = closed.next_delay(CLOSED_MS);
                     if next_delay.is_zero() {
-                        // Report and reconnect concurrently, to see the refusal: a killed broker may be listening again
-                        // within milliseconds.
+                        // Reconnect without waiting for the report. A killed broker may be listening again within
+                        // milliseconds, and a later attempt would not be refused.
                         let again = connection::connect(&broker.end_points);
                         next = Some(tokio::join!(report(Evidence::Disconnected), again).1);
                         continue;

@@ -38,7 +38,7 @@ impl Probe {
 }
 
 impl Probes {
-    /// Starts without probes. The broker `node_id` is never watched.
+    /// Creates an empty set of probes. This node's own broker, `node_id`, is never probed.
     pub fn new(quorum: Arc<Quorum>, node_id: NodeId) -> Self {
         Self { quorum, node_id, by_broker: BTreeMap::new() }
     }

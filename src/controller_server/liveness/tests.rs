@@ -129,7 +129,7 @@ async fn a_new_active_controller_fences_a_broker_that_died_before_the_election()
     let mut first = controllers.remove(active_index(&controllers).await);
     first.join(BROKER, vec![broker_socket.end_point()]).await;
     broker_socket.until_seen(|observed| observed.connections == 3).await;
-    // Stops the active controller's monitor, as if it had died together with the broker.
+    // Stop the active controller's liveness monitor, as if that controller had died together with the broker.
     first.monitor.take().unwrap().stop().await;
     broker_socket.until_seen(|observed| observed.ended == 1).await;
     broker_socket.kill().await;
@@ -156,7 +156,7 @@ async fn a_new_active_controller_fences_a_dead_broker_whose_next_incarnation_lis
     broker_socket.until_seen(|observed| observed.ended == 1).await;
     let end_point = broker_socket.end_point();
     broker_socket.kill().await;
-    // This wait also gives each standby controller time to find that the broker refuses connections.
+    // The 400 ms wait below also gives each standby controller time to find that the broker refuses connections.
     assert!(
         !first.is_fenced_within(Duration::from_millis(400), BROKER).await,
         "standby controllers should not fence brokers"

@@ -32,7 +32,7 @@ impl Groups {
         group.members.into_keys().collect()
     }
 
-    /// Builds the classic group of these members, all of which use the classic protocol. `assignment` creates a
+    /// Builds a classic group from consumer group members that all use the classic protocol. `assignment` creates a
     /// member's assignment from the member's id and metadata for the selected protocol. Returns `None` if `assignment`
     /// fails for any member.
     pub(crate) fn build_classic_group<'a>(
@@ -57,8 +57,8 @@ impl Groups {
         Some(group)
     }
 
-    /// Installs a classic group that was a consumer group: writes its record and starts the members' sessions. If
-    /// `rebalance` is true, the members have to rejoin.
+    /// Installs the classic group that a consumer group was downgraded to: writes its record and starts the members'
+    /// sessions. If `rebalance` is true, the members have to rejoin.
     pub(crate) fn install_classic_group(
         &mut self,
         now: Timestamp,

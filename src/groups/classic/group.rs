@@ -54,7 +54,8 @@ pub(crate) struct ClassicGroup {
     pub(super) pending_join: BTreeSet<MemberId>,
     /// Members of this generation that have not sent SyncGroup.
     pub(super) pending_sync: BTreeSet<MemberId>,
-    /// The number of members with a parked JoinGroup request (`numMembersAwaitingJoinResponse`).
+    /// The number of members whose JoinGroup request is parked, that is, waiting for its response
+    /// (`numMembersAwaitingJoinResponse`).
     pub(super) awaiting_join: usize,
     /// The number of members that support each protocol.
     pub(super) supported_protocols: BTreeMap<String, usize>,
@@ -90,7 +91,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Restores a group from its record.
+    /// Restores a group from its record in `__consumer_offsets`.
     pub(super) fn from_record(id: GroupId, saved: &GroupMetadataValue, now: Timestamp) -> Self {
         let mut group = Self::new(id, now);
         group.state_since = (saved.current_state_timestamp.0 != -1).then_some(saved.current_state_timestamp);
@@ -206,8 +207,8 @@ impl ClassicGroup {
         self.pending_sync.remove(id);
     }
 
-    /// Takes the token of a member's parked JoinGroup request. `member` must be a copy, or already taken out of
-    /// `members`.
+    /// Unparks a member's JoinGroup request, and returns the token for responding to it. `member` must be a copy, or
+    /// already taken out of `members`.
     pub(super) fn take_join(&mut self, member: &mut Member) -> Option<Token> {
         let token = member.join.take();
         self.awaiting_join -= usize::from(token.is_some());

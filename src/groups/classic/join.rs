@@ -64,8 +64,9 @@ impl Groups {
         self.with_classic(now, &id, out, |group, ctx| group.join(ctx, to, request));
     }
 
-    /// Validates a request, independent of the group. The client chooses its session timeout (`session.timeout.ms`),
-    /// between `group.min.session.timeout.ms` (`classicGroupMinSessionTimeoutMs`) and `group.max.session.timeout.ms`.
+    /// Runs the checks that do not depend on the group's state. The client chooses its session timeout
+    /// (`session.timeout.ms`), between `group.min.session.timeout.ms` (`classicGroupMinSessionTimeoutMs`) and
+    /// `group.max.session.timeout.ms`.
     fn check_join(&self, request: &JoinGroup) -> Result<(), ErrorCode> {
         let settings = &self.settings;
         if request.group.is_empty() {

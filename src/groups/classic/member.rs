@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::records::MemberMetadata;
 use crate::{DescribedMember, JoinedMember, MemberId, Protocol, Token};
 
-/// A member with its parked requests.
+/// A member, with the requests that it has parked: their responses are deferred until the rebalance progresses.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) id: MemberId,
@@ -63,7 +63,7 @@ impl Member {
         }
     }
 
-    /// Returns the member id, the `client.id` and the address, for the history of the group.
+    /// Returns the member id, the `client.id` and the address, for the group's rebalance history.
     pub(super) fn names(&self) -> [&str; 3] {
         [&self.id, &self.client_id, &self.client_host]
     }

@@ -51,8 +51,8 @@ impl ClassicGroup {
         votes.into_iter().max_by_key(|(_, votes)| *votes).map(|(protocol, _)| protocol.to_owned())
     }
 
-    /// Returns the total size of the members' metadata for the selected protocol. Check it before decoding: a decoded
-    /// subscription can take twenty times as much memory.
+    /// Returns the total size of the members' metadata for the selected protocol. Check the size before decoding the
+    /// subscriptions: once decoded, they can take twenty times as much memory.
     pub(crate) fn metadata_bytes(&self) -> usize {
         self.members.values().map(|member| member.metadata(self.protocol.as_deref()).len()).sum()
     }

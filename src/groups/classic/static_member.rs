@@ -57,8 +57,8 @@ impl ClassicGroup {
                 }
                 ctx.respond(to, Response::JoinGroup(joined));
             }
-            // Rebalance: the selected protocol changes, or the group leader may already be assigning partitions to the
-            // old member id, which would leave the new id without any.
+            // Start a rebalance. In a stable group, the selected protocol has to change. Otherwise the group leader may
+            // already be assigning partitions to the old member id, which would leave the new id without any.
             GroupState::Stable | GroupState::CompletingRebalance => self.prepare_rebalance(ctx),
             GroupState::PreparingRebalance | GroupState::Empty => self.complete_if_all_joined(ctx),
         }

@@ -42,7 +42,7 @@ pub struct GroupSpec {
 pub struct Subscriber {
     /// The `group.instance.id` of a static member.
     pub instance: Option<Arc<str>>,
-    /// The existing topics that it subscribes to.
+    /// The existing topics that the member subscribes to.
     pub topics: Arc<BTreeSet<TopicId>>,
     /// Its current target assignment.
     pub current: Arc<Partitions>,

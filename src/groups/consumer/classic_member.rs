@@ -39,8 +39,8 @@ impl Groups {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let id = request.group.as_str().into();
-        // A member behind the assignment epoch must rejoin. One that is revoking partitions is exempt: it rejoins
-        // anyway when it is done.
+        // Tell the member to rejoin if it is behind the assignment epoch. A member that is revoking partitions is
+        // exempt: it rejoins anyway when it is done.
         if group.assignment_epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
             self.start_rejoin_timer(now, &id, &member);
             return Err(ErrorCode::RebalanceInProgress);
@@ -152,7 +152,7 @@ impl Groups {
     }
 }
 
-/// Returns true if another member still owns some of the member's target assignment.
+/// Returns true if a partition in `member`'s target assignment is still owned by another member.
 fn waits_for_partitions(group: &ConsumerGroup, member: &Member) -> bool {
     let target = group.target(&member.id);
     target.iter().any(|(topic, partitions)| {

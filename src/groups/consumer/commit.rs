@@ -81,7 +81,7 @@ impl CommitValidator {
     }
 }
 
-/// The error code for an outdated epoch, which depends on the member's protocol.
+/// Returns the error code for a wrong member epoch. The code depends on the member's protocol.
 fn stale_epoch_error(member: &Member) -> ErrorCode {
     if member.classic.is_some() { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch }
 }

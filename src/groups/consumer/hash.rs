@@ -1,8 +1,8 @@
 //! The metadata hash of a group's subscribed topics (KIP-1101). The group epoch is bumped when the hash changes.
 //!
-//! Records contain the hash, so it must equal Apache Kafka's byte for byte: `Utils.computeTopicHash` and
-//! `Utils.computeGroupHash` over hash4j's XXH3-64, which writes numbers little-endian, and strings as UTF-16 followed
-//! by their length.
+//! The hash is stored in `__consumer_offsets`, so it must equal the one that Apache Kafka computes
+//! (`Utils.computeTopicHash`, `Utils.computeGroupHash`). Kafka uses hash4j's XXH3-64, which writes numbers
+//! little-endian, and strings as UTF-16 followed by their length.
 
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ mod tests {
             &racks(&[&["r2", "r1"], &["r1", "r2"], &[]]),
         );
         let c = topic_hash(id(u64::MAX, u64::MAX - 1), "c", &racks(&[&["rack-ä😀", "r1", "r1", "r2"]]));
-        // Brokers 1 to 5, the first without a rack; three replicas per partition.
+        // Spread 50 partitions with three replicas each over five brokers. The first broker has no rack.
         let brokers = [None, Some("r2"), Some("r1"), Some("rack-ä😀"), Some("r1")];
         let partition = |i: usize| (i..i + 3).filter_map(|at| brokers[at % 5]).map(Arc::from).collect();
         let many = topic_hash(id(7, 8), "many", &(0..50).map(partition).collect::<Vec<_>>());

@@ -68,8 +68,8 @@ impl Groups {
         Self::explain_subscription(&before, (&member, &updated), None, &mut draft);
         let names_changed = updated.topics != member.topics;
         let regex = self.update_regex(out.wall, &before, (&member, &updated), &mut draft)?;
-        // A new regular expression counts as a change here only if it is already resolved to topics. Otherwise the
-        // epoch is bumped later, once it is resolved.
+        // Bump the group epoch if the subscription has changed. For a new regular expression that is not yet resolved
+        // to topics, the bump is deferred until the expression is resolved.
         self.refresh_group_epoch(&mut draft, names_changed || regex.resolved);
         // 2. Compute the target assignment, if there is none for this epoch.
         self.update_target(out.wall, &mut draft);

@@ -104,7 +104,7 @@ impl Member {
         }
     }
 
-    /// Returns true if the member has exactly its target assignment for this epoch.
+    /// Returns true if the member has reached `epoch` and holds exactly its target assignment.
     pub fn is_reconciled_to(&self, epoch: i32) -> bool {
         self.state == MemberState::Stable && self.epoch == epoch
     }

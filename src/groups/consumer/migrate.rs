@@ -63,8 +63,8 @@ impl Groups {
         group: &ClassicGroup,
         member: &crate::classic::Member,
     ) -> Result<(Member, Partitions), ApiError> {
-        // Before its first generation a group has no protocol and cannot be converted. Kafka has no specific error code
-        // for that, so return UNKNOWN_SERVER_ERROR.
+        // Before its first generation, a group has not selected a protocol (an assignor) and cannot be converted. Kafka
+        // has no specific error code for that, so return UNKNOWN_SERVER_ERROR.
         let Some(protocol) = &group.protocol else { return Err(ApiError::code(ErrorCode::UnknownServerError)) };
         let cannot = |why| cannot_upgrade(&group.id, why);
         let malformed = || cannot("the embedded consumer protocol is malformed");

@@ -19,8 +19,8 @@ pub fn check(pattern: &str) -> Result<(), &'static str> {
     compile(pattern).map(|_| ())
 }
 
-/// Returns the topics that each of `patterns` matches; none for an invalid one. Compiled expressions take up to a few
-/// hundred kilobytes each, so only one exists at a time.
+/// Returns the topics that each of `patterns` matches. An invalid pattern matches no topics. Compiled expressions take
+/// up to a few hundred kilobytes each, so only one exists at a time.
 pub fn resolve<'a>(
     patterns: impl Iterator<Item = &'a Arc<str>>,
     topics: impl Iterator<Item = &'a TopicName>,

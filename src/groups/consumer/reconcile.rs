@@ -115,7 +115,8 @@ fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
             if kept.get(topic).is_some_and(|kept| kept.contains_key(partition)) {
                 continue;
             }
-            // Partitions that the member itself is revoking count as free, because no other member can own them.
+            // Assign the partition only if it is free. One that this member was revoking counts as free, because no
+            // other member can own it.
             let own = member.revoking.get(topic).is_some_and(|assigned| assigned.contains_key(partition));
             if own || !(input.is_owned)(*topic, *partition) {
                 kept.entry(*topic).or_default().insert(*partition, input.epoch);

@@ -38,7 +38,8 @@ impl Groups {
         Ok(())
     }
 
-    /// Writes the draft's records. Drops the soft state of a classic group that was converted.
+    /// Writes the draft's records. If the draft converts a classic group, also drops that group's in-memory state and
+    /// restarts its members' sessions.
     pub(crate) fn write_draft(&mut self, now: Timestamp, draft: Draft, out: &mut Decision) {
         for member in self.close_classic_group(&draft.id, out) {
             if let Some(member) = draft.group.member(&member).cloned() {
@@ -56,7 +57,7 @@ impl Groups {
         self.cluster.configs.get(id)
     }
 
-    /// Takes the member's next step towards its target assignment, and starts or cancels the timer for revoking
+    /// Moves the member one step towards its target assignment, and starts or cancels the timer for revoking
     /// partitions (`maybeReconcile`).
     pub(crate) fn reconcile_member(
         &mut self,

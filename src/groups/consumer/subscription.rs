@@ -1,5 +1,5 @@
-//! The subscription of a group: regular expressions are resolved, and the group epoch is bumped when the subscription
-//! or its topics change.
+//! Tracks the subscription of a group. Decides when to refresh its regular expressions (match them against the topics
+//! again), and bumps the group epoch when the subscription or its topics change.
 
 use model::{ErrorCode, Timestamp};
 
@@ -91,7 +91,7 @@ impl Groups {
     ) {
         let is_new = before.member(&new.id).is_none();
         if !is_new && old.topics == new.topics && old.regex == new.regex {
-            return; // Nothing changed: the common case.
+            return; // Nothing changed, so there is nothing to record.
         }
         let reason = match &new.instance {
             Some(instance) if is_new && before.static_member(instance).is_some() => STATIC_MEMBER_RETURNED,

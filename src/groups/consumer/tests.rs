@@ -44,7 +44,7 @@ impl Kit {
     }
 
     /// Handles an event, then immediately commits its records and resolves any pending regular expressions. Returns the
-    /// responses; none if the log rejects the records.
+    /// responses, or an empty list if the log rejects the records.
     fn event(&mut self, event: Event) -> Vec<(Token, Response)> {
         let now = Clocks { steady: Timestamp(self.now), wall: Timestamp(self.now + self.wall) };
         let step = self.shard.on_event(now, event);

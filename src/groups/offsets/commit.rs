@@ -126,7 +126,7 @@ impl Groups {
     ) -> Result<Vec<RejectedOffset>, ErrorCode> {
         // Check the size before building the records: each copies the group id, so they could use a lot of memory.
         if !self.offsets_fit_in_batch(group, &topics) {
-            return Err(ErrorCode::UnknownServerError); // The request is committed as a whole or not at all.
+            return Err(ErrorCode::UnknownServerError); // A commit is atomic, so it cannot be split across batches.
         }
         let mut rejected = Vec::new();
         out.records.reserve_exact(topics.iter().map(|topic| topic.partitions.len()).sum());
@@ -138,7 +138,7 @@ impl Groups {
                     rejected.push(RejectedOffset { topic: at, partition, error: ErrorCode::OffsetMetadataTooLarge });
                     continue;
                 }
-                // All fields are listed: `..Default::default()` would allocate a topic name only to drop it.
+                // List all fields explicitly: `..Default::default()` would allocate a topic name only to drop it.
                 let key = OffsetCommitKey {
                     group: group.to_owned(),
                     topic: topic.name.clone(),
@@ -201,7 +201,7 @@ fn check_classic(classic: Option<&ClassicGroup>, committer: &Committer<'_>) -> R
         return Err(ErrorCode::UnknownMemberId);
     }
     if !committer.transactional && state == GroupState::CompletingRebalance {
-        return Err(ErrorCode::RebalanceInProgress); // The member has no assignment in this generation yet.
+        return Err(ErrorCode::RebalanceInProgress); // The member must get its new assignment before it commits.
     }
     Ok(())
 }

@@ -37,8 +37,8 @@ impl Groups {
                 if subscribed {
                     return (index, ErrorCode::GroupSubscribedToTopic);
                 }
-                // A repeated partition gets only one tombstone. Every tombstone copies the group id, so duplicates
-                // could use a lot of memory.
+                // Write only one tombstone for a partition that the request repeats. Every tombstone copies the group
+                // id, so duplicates could use a lot of memory.
                 if seen.insert((name.clone(), index))
                     && (state.offsets.get(id, &name, index).is_some() || state.offsets.is_unstable(id, &name, index))
                 {

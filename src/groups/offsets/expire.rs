@@ -64,8 +64,8 @@ impl Groups {
         now.0.saturating_sub(since.0) >= self.settings.offsets_retention_ms
     }
 
-    /// Returns the base time for offsets of topics without subscribers, or `None` if those offsets do not expire in the
-    /// group's current state (`ClassicGroup.offsetExpirationCondition`).
+    /// Returns the time from which retention counts for offsets of topics without subscribers, or `None` if those
+    /// offsets do not expire in the group's current state (`ClassicGroup.offsetExpirationCondition`).
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
         let Group::Classic(saved) = group else { return Some(ExpirationBase::Commit) };
         let (state, simple, since) = match self.classic_group(id) {

@@ -8,7 +8,7 @@ use crate::*;
 
 pub(super) type Script = Transcript<Groups>;
 
-/// Creates the coordinator of an empty partition, at time 0.
+/// Creates the coordinator of an empty `__consumer_offsets` partition, at time 0.
 pub(super) fn script() -> Script {
     with(Settings::default())
 }
@@ -28,7 +28,7 @@ pub(super) fn take_over(script: &Script, settings: Settings) -> Script {
     next
 }
 
-/// Sends a request from a client. The number `client` is used as the request's token.
+/// Sends a request from a client. The number `client` is the token to which the reply is addressed.
 pub(super) fn send(script: &mut Script, client: u64, title: &str, request: Request) {
     script.event(title, Event::Request { to: Token(client), request });
 }

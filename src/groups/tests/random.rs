@@ -194,7 +194,7 @@ impl World {
     }
 
     fn event(&mut self, event: Event) {
-        // Expiration deletes only empty groups, so no member's response has to wait for its records.
+        // Do not track expiration records in `members`: they delete only empty groups, so no member waits for them.
         let concerns_members = !matches!(event, Event::Expire);
         let clocks = Clocks { steady: Timestamp(self.now), wall: Timestamp(self.now + self.wall) };
         let Output { append, effects } = self.shard.on_event(clocks, event);
@@ -227,7 +227,8 @@ impl World {
         self.tokens += 1;
         let to = Token(self.tokens);
         let sent_as = self.client(group, client).clone();
-        // Only membership requests must wait for the group's earlier records. Queries and rejected commits need not.
+        // Expect only membership requests to wait until the group's earlier records are committed. Queries and rejected
+        // OffsetCommit requests may be answered at once.
         let depends_on = match &request {
             Request::JoinGroup(JoinGroup { group, .. })
             | Request::SyncGroup(SyncGroup { group, .. })
@@ -297,8 +298,8 @@ impl World {
     fn joined(&mut self, group: usize, client: usize, joined: JoinGroupResult) {
         match joined.error {
             ErrorCode::None => {
-                // A response may have waited for its commit while the group was deleted, so the generation is not
-                // checked here.
+                // Do not check the generation here: the group may have been deleted while this response was waiting for
+                // its records to be committed.
                 let group_members = joined.members.iter().filter(|_| !joined.skip_assignment);
                 let group_members = group_members.map(|it| it.member.clone()).collect();
                 let (member, generation) = (joined.member, joined.generation);

@@ -189,8 +189,8 @@ fn a_new_coordinator_returns_offsets_loaded_from_above_the_high_watermark() {
     let mut next = take_over(&first, Settings::default());
     next.shard = next.shard.with_uncommitted(Offset(99), uncommitted);
     next.commit = false;
-    // The fetch must not wait for the loaded records. They stay uncommitted while the ISR is below its minimum size,
-    // and consumers must still be able to start.
+    // The fetch must not wait for the loaded records. They stay above the high watermark while the ISR is below its
+    // minimum size, and consumers must still be able to start.
     fetch(&mut next, stable_fetch());
     assert!(next.text().contains("offset: 5"));
 }
@@ -206,8 +206,8 @@ fn a_fetch_of_stable_offsets_waits_until_pending_ones_are_replicated() {
     let check = TransactionCheck::Ongoing;
     let commit = TxnOffsetCommit { group, producer: producer(1), member, instance, generation, topics, check };
     assert_eq!(send(Request::TxnOffsetCommit(commit)), []);
-    // The fetch must wait. Otherwise the partition's next owner would start at the old offset, and reprocess records
-    // whose transaction then commits.
+    // The fetch must wait until the pending offset is replicated. Otherwise the partition's next owner would start at
+    // the old offset, and reprocess records whose transaction then commits.
     let topic = FetchTopic { name: "t".into(), id: model::Uuid::ZERO, partitions: vec![PartitionIndex(0)] };
     let fetch = OffsetFetch { topics: Some(vec![topic]), ..stable_fetch() };
     assert_eq!(send(Request::OffsetFetch(fetch.clone())), []);

@@ -157,7 +157,7 @@ pub fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the absolute path, without checking that it exists.
+/// Returns the absolute form of a path, which need not exist.
 pub fn absolute(path: impl AsRef<Path>) -> io::Result<PathBuf> {
     std::path::absolute(path)
 }

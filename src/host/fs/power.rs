@@ -11,8 +11,8 @@
 //! - Data that was not synced is present or missing page by page. A file may end anywhere between its old and its new
 //!   length, with zeros where pages are missing. The length is journaled too: a file is never extended by a write that
 //!   came after a lost journal entry.
-//! - POSIX guarantees that a new name is durable only after its directory was synced. If the test asks for it
-//!   ([`Names::Posix`]), such a name may also be missing although later changes are present.
+//! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a name in
+//!   an unsynced directory may therefore be missing although later changes are present.
 
 mod content;
 
@@ -240,7 +240,7 @@ impl State {
                 let node = self.nodes.get_mut(node)?;
                 let mut durable = self.durable;
                 for (journal, data) in std::mem::take(&mut node.since) {
-                    // A sync makes the journal durable up to the last change of the file's length.
+                    // Mark the journal as durable up to the last change of the file's length, as a real sync does.
                     match &data {
                         Data::Write(at, bytes) if at + bytes.len() > node.synced.len() => {
                             durable = durable.max(journal)

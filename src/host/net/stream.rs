@@ -94,7 +94,7 @@ impl ReadHalf {
     /// on systems other than Linux. Cancel-safe.
     pub async fn closed(&self) {
         #[cfg(target_os = "linux")]
-        // With PRIORITY interest, tokio wakes the task at the end of the stream, but not when data arrives.
+        // Wait with PRIORITY interest: tokio then wakes the task at the end of the stream, but not when data arrives.
         let _ = self.inner.ready(Interest::PRIORITY).await;
         #[cfg(not(target_os = "linux"))]
         std::future::pending::<()>().await;
@@ -134,9 +134,9 @@ impl WriteHalf {
         socket.async_io(Interest::WRITABLE, send).await
     }
 
-    /// Sends some of `len` bytes of a file from `offset`, without a copy in user space; returns how many, and 0 only
-    /// when the file ends at `offset` or `len` is 0. `None` if the system does not support this for the file: the
-    /// caller must then fall back to reading and writing. Cancel-safe.
+    /// Sends up to `len` bytes of a file from `offset`, without a copy in user space. Returns the number of bytes sent,
+    /// which is 0 only if the file ends at `offset` or `len` is 0. Returns `None` if `sendfile` does not support the
+    /// file: the caller must then fall back to reading and writing. Cancel-safe.
     pub async fn send_file(&self, file: &File, offset: u64, len: u64) -> io::Result<Option<u64>> {
         if len == 0 {
             return Ok(Some(0));

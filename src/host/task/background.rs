@@ -32,8 +32,8 @@ where
 {
     let runtime = Handle::current();
     match &*POOL {
-        // A single-threaded runtime uses its own pool instead: its clock may be simulated, and must not auto-advance
-        // while a call is running.
+        // Use `POOL` only from a multi-threaded runtime. A single-threaded one may have a paused clock, which would
+        // auto-advance during the call unless the call runs in that runtime's own blocking pool.
         Some(pool) if runtime.runtime_flavor() != RuntimeFlavor::CurrentThread => {
             let call = system::inherit_call(call);
             pool.spawn_blocking(move || {

@@ -40,7 +40,7 @@ mod tests {
         let mut checks = 0;
         let found = wait_for(&changed, || {
             checks += 1;
-            // The change arrives after the check has read the state, but before the wait starts.
+            // Notify from inside the check, to simulate a change that arrives just before the wait starts.
             changed.notify_waiters();
             (checks == 2).then_some("found")
         });

@@ -13,7 +13,7 @@ use tokio::task::yield_now;
 
 use crate::clock::{Instant, monotonic};
 
-/// Permits for long computations: half of the processors, so that the other half stays free for short tasks.
+/// Permits for long computations: one for every two processors, so that half of them stay free for short tasks.
 static PERMITS: LazyLock<Semaphore> = LazyLock::new(|| {
     let processors = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
     Semaphore::new(processors.div_ceil(2))

@@ -74,8 +74,8 @@ impl Essential {
 }
 
 /// Runs the future that `make` returns, and restarts it one second after a panic. Use it for work whose failure must
-/// not stop the node, such as work that concerns a single leader or partition. Returns when a future completes without
-/// a panic.
+/// not stop the node, such as work that concerns a single leader or partition. Returns once a run completes without a
+/// panic.
 pub async fn restart_on_panic<F: Future<Output = ()>>(name: &'static str, make: impl Fn() -> F) {
     while let Err(panic) = catch_future_panic(make()).await {
         tracing::error!(task = name, panic, "a task panicked and will be restarted");

@@ -4,8 +4,8 @@ use tokio::task::{AbortHandle, JoinError};
 
 use crate::system;
 
-/// Tasks that are awaited together, in the order in which they end. Tokio's `JoinSet`, except that its tasks run on the
-/// caller's [`System`](system::System). Dropping the set aborts the tasks.
+/// A set of tasks that are joined in the order in which they end. Like Tokio's `JoinSet`, except that its tasks run on
+/// the caller's [`System`](system::System). Dropping the set aborts the tasks.
 #[derive(Debug)]
 #[allow(clippy::disallowed_types, reason = "this wrapper replaces the disallowed type")]
 pub struct JoinSet<T>(tokio::task::JoinSet<T>);

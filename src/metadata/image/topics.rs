@@ -77,7 +77,7 @@ impl Image {
         self.topic_ids.insert_mut(record.name.clone(), record.topic_id);
     }
 
-    /// Removes a topic and its configs. The log has no separate records for deleting the configs.
+    /// Removes a topic and its configs. The metadata log has no separate records for deleting the configs.
     pub(super) fn replay_remove_topic(&mut self, record: &RemoveTopicRecord) {
         let Some(name) = self.topics.get(&record.topic_id).map(|topic| topic.name.clone()) else { return };
         self.topics.remove_mut(&record.topic_id);
@@ -173,7 +173,7 @@ impl Partition {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
     }
 
-    /// Returns true if the preferred leader leads.
+    /// Returns true if the current leader is the preferred one.
     pub fn has_preferred_leader(&self) -> bool {
         self.leader == self.replicas.first().copied().unwrap_or(NodeId::NONE)
     }

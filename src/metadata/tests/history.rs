@@ -19,7 +19,7 @@ struct Log {
 }
 
 impl Log {
-    /// Replays a batch, ten seconds after the last one.
+    /// Replays a batch, ten seconds after the previous batch.
     fn batch(&mut self, records: impl IntoIterator<Item = Record>) {
         for record in records {
             self.history.replay(&self.image, &record);

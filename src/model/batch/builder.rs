@@ -64,13 +64,13 @@ const INITIAL_CAPACITY: usize = 256;
 const BUFFERED_BYTES: usize = 16 * 1024;
 
 /// Builds one batch: call [`BatchBuilder::append`] for each record, then [`BatchBuilder::build`]. Records are
-/// compressed as they are appended, so the builder uses little more memory than the finished batch.
+/// compressed as they are appended, so the builder needs only slightly more memory than the finished batch.
 pub struct BatchBuilder {
     settings: BatchSettings,
     /// Records waiting to be compressed. Without compression: space for the header, followed by all records.
     records: Vec<u8>,
-    /// Compresses records into a buffer that starts with space for the header; `None` without compression. An error is
-    /// kept here until `build` returns it.
+    /// Compresses records into a buffer that starts with space for the header; `None` without compression. A
+    /// compression error is kept here until `build` returns it.
     encoder: Option<Result<Encoder, BatchError>>,
     uncompressed_len: usize,
     count: i32,

@@ -112,7 +112,8 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
             let failed = |_| BatchError::Decompress(codec);
             let mut decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(failed)?;
             if !has_wide_window(bytes) {
-                // Only the first frame was inspected: have the decoder enforce the window limit on later frames.
+                // `has_wide_window` inspects only the first frame, so have the decoder reject later frames with a
+                // window above 8 MiB.
                 decoder.window_log_max(WINDOW_LOG).map_err(failed)?;
             }
             Box::new(decoder)

@@ -1,5 +1,5 @@
-//! Decompresses gzip as Java does (`GZIPInputStream`): concatenated members are read, and bytes after the last one are
-//! ignored.
+//! Decompresses gzip as Java does (`GZIPInputStream`): concatenated gzip streams ("members") are all read, and bytes
+//! after the last one are ignored.
 
 use std::io::{self, Read};
 

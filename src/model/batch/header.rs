@@ -83,7 +83,8 @@ impl<'a> Batch<'a> {
     pub fn first(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let length = length_of(bytes)?;
         let magic = *bytes.get(MAGIC_AT).ok_or(BatchError::Truncated)? as i8;
-        // Checked in Kafka's order (`ByteBufferLogInputStream`): invalid magic, incomplete batch, old magic.
+        // Report errors in the same order as Kafka (`ByteBufferLogInputStream`): invalid magic, incomplete batch, old
+        // magic.
         if !(0..=2).contains(&magic) {
             return Err(BatchError::Magic(magic));
         }

@@ -86,7 +86,7 @@ impl Frame {
         out.clear();
         if length == 0 {
             if self.has_content_checksum {
-                // The checksum must be present but is not checked, as in Java.
+                // Skip the content checksum: as in Java, it must be present but is not verified.
                 take(rest, 4)?;
             }
             return Ok(false);
@@ -172,7 +172,7 @@ mod tests {
         // The following frames are rejected, as they are by Kafka's Java decoder.
         let linked = FrameInfo::new().block_mode(BlockMode::Linked).block_size(BlockSize::Max64KB);
         assert_eq!(read(&frame(linked, &text)), Err(io::ErrorKind::InvalidData));
-        assert_eq!(read(&plain[..plain.len() - 4]), Err(io::ErrorKind::UnexpectedEof), "no end mark");
+        assert_eq!(read(&plain[..plain.len() - 4]), Err(io::ErrorKind::UnexpectedEof), "the end mark is required");
         let mut damaged = plain.clone();
         damaged[6] ^= 1;
         assert_eq!(read(&damaged), Err(io::ErrorKind::InvalidData), "a wrong header checksum should be rejected");

@@ -15,7 +15,7 @@ pub struct Record<'a> {
     pub timestamp_delta: i64,
     /// Its key, or null.
     pub key: Option<&'a [u8]>,
-    /// Its value; null is a tombstone.
+    /// Its value, or null for a tombstone.
     pub value: Option<&'a [u8]>,
     /// Its headers.
     pub headers: Headers<'a>,

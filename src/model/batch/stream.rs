@@ -79,7 +79,7 @@ impl<'a> Stream<'a> {
         Ok(())
     }
 
-    /// Skips a length-prefixed string and returns its length; `None` if the length is negative, which means null.
+    /// Skips a length-prefixed field and returns its length; `None` if the length is negative, which means null.
     pub(super) fn skip_nullable(&mut self) -> Result<Option<usize>, BatchError> {
         match usize::try_from(self.varint()?) {
             Ok(length) => self.skip(length).map(|()| Some(length)),

@@ -36,7 +36,7 @@ fn from_hex(text: &str) -> Vec<u8> {
     text.as_bytes().chunks(2).map(|pair| digit(pair[0]) << 4 | digit(pair[1])).collect()
 }
 
-/// Returns a compressed batch with one record for each value.
+/// Returns a batch with this compression, and one record for each value.
 fn batch_of(compression: Compression, values: &[&[u8]]) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchSettings { compression, ..BatchSettings::default() });
     for (index, value) in values.iter().enumerate() {

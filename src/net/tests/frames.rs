@@ -179,6 +179,6 @@ async fn file_chunks_and_bytes_arrive_in_order() {
         *setup.service.file.lock() = vec![too_long];
         let mut client = setup.client().await;
         client.send(FILE, b"").await;
-        assert_eq!(client.response().await, None, "a truncated file should close the connection");
+        assert_eq!(client.response().await, None, "a chunk past the end of its file should close the connection");
     }
 }

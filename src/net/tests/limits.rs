@@ -43,7 +43,7 @@ async fn slow_incomplete_frames_do_not_starve_other_clients() {
     let mut hostile = Vec::new();
     for i in 0..200u32 {
         let mut client = setup.client().await;
-        // A quarter of the frames are small, and the rest are large.
+        // Send only part of a frame: of a 60 kB frame on every fourth connection, and of a 1 MiB frame on the rest.
         let (len, part) = if i % 4 == 0 { (60_000, 50_000) } else { (1 << 20, 100_000) };
         client.raw(&[&u32::to_be_bytes(len)[..], &vec![7; part]].concat()).await;
         hostile.push(client);
@@ -67,7 +67,7 @@ async fn requests_in_flight_are_bounded() {
         client.send(LATER, &[i]).await;
     }
     setup.service.handled(5).await;
-    // A round trip on another connection gives the server time to handle a sixth request, if it ignored the limit.
+    // Do a round trip on another connection, so that a server that ignores the limit has time for a sixth request.
     assert!(setup.client().await.echo(b"others").await);
     assert_eq!(*setup.service.handled.borrow(), 5 + 1);
     for i in 0..8 {

@@ -20,7 +20,7 @@ async fn idle_connections_are_small() {
         clients.push(client);
     }
     let each = (resident_bytes() - before) / CONNECTIONS;
-    // The limit covers both ends of a connection, because the clients run in this process too.
+    // The 10 KiB limit covers both ends of a connection, because the clients run in this process too.
     assert!(each < 10 << 10, "an idle connection should use less than 10 KiB, but uses {each} bytes");
     assert_eq!(setup.server.stats().request_bytes, 0);
 }

@@ -14,7 +14,7 @@ use super::WriteHalf as AnyWriteHalf;
 pub(crate) const HELLO: u8 = b'!';
 /// Every byte on the wire is XORed with this.
 const KEY: u8 = 0x55;
-/// Maximum number of bytes that are changed and sent at once, as in a TLS record.
+/// Maximum number of bytes that are scrambled and sent at once, as in a TLS record.
 const MAX_RECORD: usize = 16 << 10;
 
 #[derive(Debug)]

@@ -74,7 +74,7 @@ impl MetadataStateMachine {
         while self.mark.position.end < upto {
             let next = self.mark.position.end;
             let bytes = self.log.chunk(next, upto)?;
-            // If `upto` falls inside a batch, that batch is applied by a later call.
+            // Stop if no whole batch is left below `upto`. A later call applies the batch that contains `upto`.
             let Some(last) = Batches::new(&bytes).last() else { break };
             let last = last.map_err(|e| Damaged::Batch(next, e))?;
             self.replay(&bytes)?;

@@ -28,7 +28,7 @@ pub(super) struct Fetcher {
     snapshot_max_bytes: usize,
     /// The snapshot that is being fetched. An interrupted download resumes where it stopped.
     incoming: Option<Incoming>,
-    /// The latest backoff in milliseconds, while fetches fail.
+    /// The latest backoff in milliseconds; `None` unless fetches are failing.
     failing: Option<u64>,
     /// The backoff before the next request, in milliseconds.
     wait: Option<u64>,
@@ -161,7 +161,7 @@ impl Fetcher {
         let received = incoming.download.received().saturating_add(chunk.bytes.len() as u64);
         let fits = incoming.size.is_none_or(|size| size == chunk.size) && received <= chunk.size;
         if !fits || chunk.bytes.is_empty() || chunk.bytes.len() > self.snapshot_max_bytes {
-            // Earlier chunks may be corrupt too, so the download starts over.
+            // Earlier chunks may be corrupt too, so drop `incoming`, which makes the download start over.
             return Err(ApplyError::BadResponse(format!(
                 "invalid chunk of {} bytes at position {} of snapshot {} (total size {} bytes)",
                 chunk.bytes.len(),

@@ -1,5 +1,5 @@
-//! An observer's replica of the metadata log: applies responses to the files, and publishes committed images. All
-//! methods block on the disk.
+//! An observer's replica of the metadata log: writes the leader's fetch responses to the local log, and publishes
+//! committed images. All methods block on the disk.
 
 use std::io;
 use std::sync::Arc;
@@ -159,7 +159,7 @@ impl LogReplica {
         let new = QuorumState {
             leader,
             epoch,
-            // Keep a vote from when this node was a controller: no voter votes twice in an epoch.
+            // Keep any vote that this node cast in this epoch as a controller, so that it cannot vote twice.
             voted: voted.map_or(NodeId::NONE, |state| state.voted),
             voted_directory: voted.map_or(DirectoryId::ZERO, |state| state.voted_directory),
             static_voters: (!dynamic).then(|| self.static_voters.clone()),

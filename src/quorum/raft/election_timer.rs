@@ -36,7 +36,8 @@ impl ElectionTimer {
     /// Starts elections while there is no leader. Runs until it is dropped.
     pub(crate) async fn run(&self, raft: &Raft) {
         let election = &self.peers.election;
-        // A short first wait is safe: if there is a leader, the other voters deny the pre-vote.
+        // Wait only briefly before the first pre-vote. This is safe: if there is a leader, the other voters deny the
+        // pre-vote.
         let mut next = clock::monotonic().plus_ms(host::random::below(self.peers.spread_ms() / 2 + 1));
         let mut votes_until = clock::monotonic();
         let mut was_late = false;
@@ -73,8 +74,8 @@ impl ElectionTimer {
             } else if let (Some(until), None) = (yields_to, stand_at) {
                 next = until.plus_ms(self.backoff_ms(leader));
             } else if let (false, None) = (is_time, stand_at) {
-                // Back off first: the other voters notice the leader's death at the same moment, and votes may be in
-                // flight.
+                // `suspect` ended the wait early. Back off before the pre-vote: the other voters notice a dead leader
+                // at the same moment, and votes of the previous election may still be in flight.
                 next = next.min(now.plus_ms(self.backoff_ms(leader)).max(votes_until));
             } else {
                 let stands = stand_at.is_some() || self.pre_vote(raft).await && !self.must_yield();

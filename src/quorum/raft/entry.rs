@@ -15,7 +15,7 @@ use crate::codec::{Malformed, Reader, Writer};
 /// clock and writes the same bytes on every controller.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Proposal {
-    /// The base offset of the first batch. The batches are applied only if the log ends at this offset.
+    /// The base offset of the first batch. The batches are applied only if the metadata log ends at this offset.
     pub(crate) base: Offset,
     /// The log end offset after the batches are applied.
     pub(crate) end: Offset,
@@ -140,7 +140,7 @@ fn encode_membership(members: &Membership<u64, openraft::EmptyNode>, out: &mut W
 fn decode_membership(from: &mut Reader<'_>) -> Result<Membership<u64, openraft::EmptyNode>, Malformed> {
     let configs: Vec<BTreeSet<u64>> = from.array(|from| Ok(from.array(Reader::u64)?.into_iter().collect()))?;
     let learners: BTreeSet<u64> = from.array(Reader::u64)?.into_iter().collect();
-    // openraft needs the full node set, voters and learners. The set is empty if no voters are known.
+    // Combine voters and learners, because openraft expects the set of all nodes.
     let nodes: BTreeSet<u64> = configs.iter().flatten().copied().chain(learners).collect();
     Ok(Membership::new(configs, nodes))
 }

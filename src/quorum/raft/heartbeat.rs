@@ -1,8 +1,8 @@
 //! The leader's heartbeats. They use a connection of their own, so that large transfers do not delay them, and carry
 //! the commit index to voters that missed it.
 //!
-//! A heartbeat is an empty AppendEntries. Building one waits for openraft, so a leader whose disk hangs sends none,
-//! and the other voters elect a leader that can write.
+//! A heartbeat is an empty AppendEntries. Its commit index comes from openraft, which does not respond while the disk
+//! hangs. A leader with a hung disk therefore sends no heartbeats, and the other voters elect a leader that can write.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -19,7 +19,7 @@ use files::Files;
 /// A file is rolled at this size in bytes, so that old files can be deleted.
 const ROLL: u64 = 1024 * 1024;
 
-/// An entry, and the end of the metadata log after it.
+/// An entry, and the position at which the metadata log ends once the entry is applied.
 #[derive(Clone, Debug)]
 pub(crate) struct StoredEntry {
     pub(crate) entry: Entry,

@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn the_message_size_follows_the_rate_of_the_link() {
-        // Round trip in milliseconds, bytes per millisecond, and the resulting message size in KiB.
+        // Each case has a round-trip time in ms, a rate in bytes per ms, and the expected message size in KiB.
         for (round_trip, rate, expected) in [(0, 100_000, 1024), (150, 500, 64), (150, 50, 16), (40, 10_000, 1024)] {
             let mut link = LinkStats::default();
             for _ in 0..20 {

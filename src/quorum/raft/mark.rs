@@ -22,7 +22,7 @@ const VERSION: u8 = 1;
 pub(crate) struct Mark {
     pub(crate) id: Option<LogId>,
     pub(crate) position: OffsetAndEpoch,
-    /// The voters, if an entry changed them.
+    /// The voter set, if a Raft entry has changed it.
     pub(crate) members: Members,
 }
 

@@ -29,8 +29,8 @@ pub enum MessageError {
     /// The sender is not a voter, or its directory id differs from the one in the VotersRecord.
     #[error("the sender is not a voter")]
     NotAVoter,
-    /// The message's term is implausibly high. Accepting it could exhaust the 31-bit epochs, and no election is
-    /// possible after the last one.
+    /// The message's term is implausibly high. Accepting it could use up the terms, which must fit in Kafka's 31-bit
+    /// leader epochs. No election is possible after the last term.
     #[error("term {term} is too far ahead of {known}")]
     TermTooHigh {
         /// The term of the message.
@@ -87,7 +87,8 @@ pub(crate) enum Message {
         term: u64,
     },
     EndQuorumEpochResponse,
-    /// The entries do not continue the log that the receiver inherited from Apache Kafka: send the whole log instead.
+    /// A response to `Append`: its entries do not continue the log that the follower inherited from Apache Kafka. The
+    /// leader must send the whole log instead.
     DivergingLog,
     /// One part, starting at byte `at` of `total`, of a message too long to send in one piece. The last part is
     /// answered with the response to the whole message.
@@ -316,7 +317,7 @@ pub(super) fn encode_vote(vote: &Vote, out: &mut Writer) {
 
 fn decode_vote(from: &mut Reader<'_>) -> Result<Vote, Malformed> {
     let term = from.u64()?;
-    // Terms are used as Kafka leader epochs, so they must fit in 31 bits.
+    // Terms are used as Kafka leader epochs, so reject a term that does not fit in 31 bits.
     if i32::try_from(term).is_err() {
         return Err(Malformed);
     }
@@ -400,9 +401,9 @@ mod tests {
             let (from, back) = Message::decode(&bytes).unwrap();
             assert_eq!((from, format!("{back:?}")), (envelope(), format!("{message:?}")));
             for cut in 0..bytes.len() {
-                assert!(Message::decode(&bytes[..cut]).is_err(), "{message:?} cut at {cut}");
+                assert!(Message::decode(&bytes[..cut]).is_err(), "{message:?} cut at byte {cut} should be rejected");
             }
-            assert!(Message::decode(&[&bytes[..], &[0]].concat()).is_err(), "{message:?} with a byte too many");
+            assert!(Message::decode(&[&bytes[..], &[0]].concat()).is_err(), "{message:?} plus a byte should fail");
         }
     }
 

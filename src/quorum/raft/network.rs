@@ -36,7 +36,7 @@ pub(crate) struct Network {
 pub(crate) struct PeerClient {
     network: Network,
     target: NodeId,
-    /// The transfer of the whole log to a voter with a diverging log, while it runs.
+    /// The task, if any, that is sending the whole log to this voter because the voter's log diverges.
     log_transfer: JoinSet<()>,
 }
 

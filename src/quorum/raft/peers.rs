@@ -45,7 +45,7 @@ struct PeerState {
 struct LeaderContact {
     term: u64,
     at: Option<Instant>,
-    /// The decaying maximum of the gaps between the leader's messages.
+    /// The longest recent gap between the leader's messages. It decays by 1/16 with each message.
     pause_ms: u64,
     /// Number of the leader's messages that are being processed.
     in_progress: usize,
@@ -64,8 +64,8 @@ pub(crate) struct FollowerState {
     pub(crate) matched: Option<LogId>,
 }
 
-/// Held while a message from the leader is being processed. The leader does not time out meanwhile: this voter's slow
-/// disk is not the leader's fault.
+/// Held while a message from the leader is being processed. The leader timeout is suspended meanwhile, so that a slow
+/// disk on this voter does not trigger an election.
 pub(crate) struct LeaderMessageGuard<'a>(&'a Peers);
 
 impl Drop for LeaderMessageGuard<'_> {
@@ -146,7 +146,7 @@ impl Peers {
         self.link(target).timeout_ms(self.election.longest_vote_ms())
     }
 
-    /// Returns the time in which a majority should have voted.
+    /// Returns how long to wait for the votes of a majority.
     pub(crate) fn votes_ms(&self) -> u64 {
         self.for_majority(|link| link.timeout_ms(self.election.longest_vote_ms()))
     }
@@ -175,7 +175,7 @@ impl Peers {
         self.voters.iter().copied().filter(|node| *node != self.me)
     }
 
-    /// Records a leader's message. The leader does not time out until the guard is dropped.
+    /// Records the arrival of a leader's message. The leader timeout is suspended until the guard is dropped.
     pub(crate) fn on_leader_message(&self, leader: NodeId, term: u64) -> LeaderMessageGuard<'_> {
         let now = clock::monotonic();
         let mut state = self.state.lock();

@@ -13,7 +13,7 @@ use super::instant::Instant;
 
 /// Timeouts shorter than this are assumed to be openraft's message timeouts, and are disabled.
 const MIN_OTHER_TIMEOUT: Duration = Duration::from_secs(1);
-/// Replaces a disabled timeout. It is longer than any timeout that [`super::Peers`] sets.
+/// The duration that stands in for a disabled timeout. It is longer than any timeout that [`super::Peers`] sets.
 const NEVER: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// openraft's runtime.

@@ -158,7 +158,8 @@ impl Server {
         sent.into_iter().any(is_foreign) && self.state_machine.lock().is_unconfirmed()
     }
 
-    /// Accepts a leader without its entries: only the vote is written. Returns the newer vote if this voter knows one.
+    /// Recognizes a leader by persisting its vote, without appending any entries. Returns the newer vote if this voter
+    /// knows one.
     async fn accept_leader(&self, vote: Vote) -> Result<Option<Vote>, MessageError> {
         let empty = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         match self.raft.append_entries(empty).await.map_err(|_| MessageError::Unavailable)? {
@@ -197,7 +198,8 @@ impl Server {
             return Ok(Message::SnapshotResponse { vote: known, received: 0 });
         }
         let mut incoming = self.incoming.lock().await;
-        // If either log is unconfirmed, this voter must adopt the leader's log and restart, unless it already has.
+        // If this voter's log or the leader's is unconfirmed (see `diverges`), adopt the leader's log and restart. If
+        // that has already happened, report the snapshot as fully received.
         let adopt = !mark.is_confirmed() || self.state_machine.lock().is_unconfirmed();
         if adopt && (mark.id == self.journal.base().0 || self.journal.has_entries_since(&vote)) {
             return Ok(Message::SnapshotResponse { vote, received: u64::MAX });

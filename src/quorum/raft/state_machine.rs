@@ -116,8 +116,8 @@ impl RaftStateMachine<Types> for StateMachineAdapter {
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<MetadataSnapshot>, Failed> {
-        // Never called, because snapshots are assembled before openraft sees them. Return a snapshot of the current
-        // state just to satisfy the trait.
+        // Never called, because this crate receives a snapshot's chunks itself and hands openraft the whole snapshot.
+        // Return a snapshot of the current state just to satisfy the trait.
         let this = self.clone();
         self.blocking(move |_| Ok(Box::new(this.state_machine.lock().take_snapshot()))).await
     }

@@ -1,4 +1,4 @@
-//! openraft's log storage: the journal for entries, Kafka's `quorum-state` for the vote.
+//! openraft's log storage. Raft entries are stored in the [`Journal`], and the vote in Kafka's `quorum-state` file.
 
 use std::fmt::Debug;
 use std::io;
@@ -156,7 +156,7 @@ impl RaftLogStorage<Types> for Store {
             let mut votes = this.votes.lock();
             let bound = votes.written.as_ref().map(|state| vote_of(state).leader_id);
             votes.latest = Some(vote);
-            // Skip the write if the only change is that the candidate already on disk has won.
+            // Skip the write if the only change is that the candidate stored in `quorum-state` has won.
             if vote.committed && bound == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
         };
         self.blocking(StorageIOError::write_vote, work).await

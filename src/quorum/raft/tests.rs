@@ -139,7 +139,7 @@ fn a_journal_cut_at_any_byte_keeps_every_whole_chunk() {
         let expected = &steps.iter().rfind(|(len, _)| *len <= cut).unwrap().1;
         let journal = open(dir.path()).unwrap();
         assert_eq!(&indexes(&journal), expected, "cut at {cut}");
-        // An entry appended after the recovery is still there when the journal is reopened.
+        // Check that an entry appended after the recovery is still there when the journal is reopened.
         let next = journal.last().map_or(0, |id| id.index + 1);
         journal.append(vec![blank(9, next)]).unwrap();
         assert_eq!(open(dir.path()).unwrap().last(), Some(log_id(9, next)), "cut at {cut}");
@@ -163,7 +163,8 @@ fn damage_before_the_last_chunk_is_an_error() {
     }
 }
 
-/// Earlier versions named a file after the index of its first entry, plus a counter to keep the names unique.
+/// Earlier versions of Ottla named a journal file after the index of its first entry, plus a counter to keep the names
+/// unique.
 #[test]
 fn a_journal_with_legacy_file_names_is_continued() {
     let dir = tempfile::tempdir().unwrap();
@@ -191,7 +192,7 @@ fn a_journal_with_legacy_file_names_is_continued() {
 fn purged_entries_are_deleted_from_disk() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open(dir.path()).unwrap();
-    // Each entry exceeds the file size limit, so each starts a new file.
+    // Append entries that exceed the file size limit, so that each gets its own file.
     let mut base = 0;
     for index in 0..4 {
         journal.append(vec![records(1, index, base, 60_000)]).unwrap();

@@ -13,7 +13,7 @@ use super::{Message, Peers, Vote};
 
 /// Attempts without progress before a transfer fails.
 pub(super) const MAX_TRIES: usize = 4;
-/// Maximum size of a message, equal to the journal's maximum chunk size.
+/// Maximum size of a message, equal to the maximum size of a chunk in the journal (the Raft log on disk).
 const MAX_MESSAGE: u64 = 1 << 30;
 
 impl Peers {

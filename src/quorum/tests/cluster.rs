@@ -150,7 +150,8 @@ async fn events_fail_without_a_majority() {
     create(&leader, "before").await.unwrap();
     let old_end = leader.status().end;
     cluster.net.isolate(leader.node());
-    // The leader has not noticed its isolation yet: it writes the entry to its disk, but no other voter gets it.
+    // Create a topic before the leader notices its isolation. The entry reaches only its own disk, so the request
+    // fails.
     let error = create(&leader, "lost").await.unwrap_err();
     assert!(error.contains("a majority of the controllers cannot be reached"), "{error}");
     let status = leader.status();
@@ -250,7 +251,7 @@ async fn an_isolated_voter_does_not_depose_the_leader() {
         cluster.net.heal();
         cluster.all_reach(leader.status().end).await;
     }
-    // A one-way partition: the voter receives nothing from the leader, but its own messages arrive.
+    // Cut the network in one direction: the voter receives nothing from the leader, but its own messages arrive.
     cluster.net.cut(leader.node(), flapping);
     task::sleep(Duration::from_secs(5)).await;
     cluster.net.heal();
@@ -296,7 +297,7 @@ async fn a_voter_that_lags_too_far_gets_a_snapshot() {
     assert_eq!(chunk.bytes.len() as u64, chunk.size);
     assert_eq!(back.fetch_snapshot(id, 10, 7).unwrap().bytes, chunk.bytes.slice(10..17));
     drop(back);
-    // The snapshot survives a kill, and the voter then helps to form a majority without the old leader.
+    // Check that the snapshot survives a kill, and that the voter then helps to form a majority without the old leader.
     cluster.kill(late).await;
     cluster.start(late).await;
     cluster.all_reach(leader.status().end).await;

@@ -67,8 +67,8 @@ async fn a_topic_of_ten_thousand_partitions_over_slow_links_causes_no_election()
         "{MAX_PARTITIONS} partitions: committed after {created} ms, on all voters after {} ms",
         started_at.elapsed_ms()
     );
-    // Sending the records to both followers takes less than six seconds; clients time out after thirty.
-    // The limit lies between the two.
+    // Allow 15 s: well above the 6 s that it can take to send the records to both followers, and well below the
+    // clients' timeout of 30 s.
     assert!(created < 15_000, "creating the topic should take less than 15 s, but took {created} ms");
     for quorum in cluster.running() {
         assert_eq!((quorum.status().epoch, quorum.status().leader), (epoch, Some(node)), "{}", quorum.node());

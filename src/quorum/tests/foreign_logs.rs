@@ -33,7 +33,7 @@ impl ForeignLogs {
         create(&leader, "ours").await.unwrap();
         cluster.all_reach(leader.status().end).await;
         drop(leader);
-        // Isolate the voters, so that no epoch starts while they are killed one by one.
+        // Isolate the voters, so that they cannot elect a new leader while they are killed one by one.
         ALL.into_iter().for_each(|node| cluster.net.isolate(node));
         for node in ALL {
             cluster.kill(node).await;
@@ -104,7 +104,7 @@ impl ForeignLogs {
         cluster.all_reach(end).await;
         let image = cluster.stop_and_compare().await;
         for name in committed.iter().chain(&published) {
-            assert!(image.topic(name).is_some(), "{name} is lost");
+            assert!(image.topic(name).is_some(), "topic {name} should have survived");
         }
         image
     }

@@ -186,7 +186,7 @@ pub(super) struct Member {
     pub(super) dir: tempfile::TempDir,
     pub(super) config: QuorumConfig,
     pub(super) running: Option<Arc<Quorum>>,
-    /// The end offsets of all images that this voter has published since it last started.
+    /// The end offsets of all metadata images that this voter has published since it last started.
     pub(super) ends: Arc<Mutex<Vec<i64>>>,
 }
 
@@ -263,8 +263,8 @@ impl Cluster {
         task.abort();
         let _ = task.await;
         let _ = quorum.parts.running().raft.shutdown().await;
-        // The state machine's task must not write to the directory after the next start, but it cannot be awaited. It
-        // holds a reference to the publisher, so wait until only the reference in `quorum` is left.
+        // Wait for the state machine's task to end, so that it cannot write to the directory after a restart. The task
+        // cannot be awaited, but it holds a reference to the publisher, so wait until only `quorum` holds one.
         while Arc::strong_count(&quorum.parts.publisher) > 1 {
             task::yield_now().await;
         }

@@ -148,7 +148,7 @@ async fn an_observer_follows_leader_changes_and_copies_the_log() {
         }
         reaches(&observer, leader.status().end).await;
         assert_eq!(observer.watch().borrow().image, leader.watch().borrow().image);
-        // The change histories match, even though a restarted leader rebuilt part of its history from disk.
+        // Expect equal change histories, even if the leader has restarted and rebuilt part of its own from disk.
         let history = observer.history().latest();
         assert!(history.len() > round && history == leader.history().latest(), "{history:?}");
         let status = observer.status();
@@ -190,7 +190,7 @@ async fn an_observer_continues_after_a_restart_and_a_torn_log() {
     observer.shutdown().await;
     assert!(copy.config.dir.join(METADATA_DIR).join("00000000000000000000.log").exists());
 
-    // Without a controller the observer learns no high watermark, so it publishes nothing however long it waits.
+    // Restart the observer without a controller. It learns no high watermark, so it should publish nothing.
     let (observer, image, applied) = copy.start(no_controller()).await;
     assert_eq!(*image, Image::default());
     task::sleep(Duration::from_secs(30)).await;
@@ -270,7 +270,7 @@ async fn a_new_observer_starts_with_a_snapshot() {
     let state = QuorumState::read(&copy.metadata_dir()).unwrap().unwrap();
     assert_eq!((state.leader, state.static_voters), (NODE, None), "quorum-state should list no static voters");
 
-    // After a restart the snapshot alone is published.
+    // Restart the observer without a controller: it should publish the snapshot, but not the records after it.
     let (observer, image, _) = copy.start(no_controller()).await;
     assert_eq!((&*image, observer.status().end), (&image_in_snapshot(&node.metadata_dir(), id), id.end));
     observer.shutdown().await;
@@ -357,7 +357,7 @@ fn diverging(epoch: i32, of: i32, end: i64) -> io::Result<MetadataFetchResponse>
 struct ScriptedSource {
     responses: Arc<Mutex<VecDeque<io::Result<MetadataFetchResponse>>>>,
     chunks: Mutex<VecDeque<io::Result<SnapshotChunk>>>,
-    /// Fetch offset, last epoch, and time in milliseconds.
+    /// The fetch offset, last fetched epoch, and time in milliseconds of each request.
     requests: Requests,
 }
 
@@ -398,13 +398,13 @@ async fn uncommitted_records_are_truncated() {
         (batch(0, 1, &["a", "b"]), batch(2, 1, &["lost", "lost too"]), batch(4, 2, &["all lost"]));
     let (instead, last) = (batch(2, 3, &["instead"]), batch(3, 4, &["last"]));
     let script = ScriptedSource::new(vec![
-        // A batch that was cut short is fetched again.
+        // Cut the second batch short, so that the observer has to fetch it again.
         batches(1, -1, &[&first, &lost.slice(..lost.len() - 1)]),
-        // A high watermark within a batch commits none of its records.
+        // Report high watermarks that fall within a batch. They should commit none of that batch's records.
         batches(1, 1, &[&lost]),
         batches(1, 3, &[]),
         batches(2, -1, &[&also_lost]),
-        // The leader of epoch 3 does not know epoch 2, and has fewer records of epoch 1.
+        // Force a truncation: the leader of epoch 3 does not know epoch 2, and has fewer records of epoch 1.
         diverging(3, 1, 2),
         batches(3, 2, &[&instead]),
         batches(4, 4, &[&last]),
@@ -430,7 +430,7 @@ async fn truncation_ends_at_a_batch_boundary() {
     let (first, lost, also_lost) = (batch(0, 1, &["a", "b"]), batch(2, 3, &["c", "d"]), batch(4, 3, &["e"]));
     let written = batches(3, 2, &[&first, &lost, &also_lost]);
     let instead = batch(2, 5, &["instead"]);
-    // Try a diverging epoch that the observer does not know, one that ends within a batch, and one that ends after it.
+    // Try a diverging epoch unknown to the observer, one that ends within a batch, and one that ends between batches.
     for (diverging_response, to) in
         [(diverging(5, 2, 6), (2, 1)), (diverging(5, 3, 3), (2, 1)), (diverging(5, 3, 4), (4, 3))]
     {
@@ -463,7 +463,7 @@ async fn committed_records_are_never_truncated() {
         observer.shutdown().await;
         assert_eq!(dump(&copy.metadata_dir()), [(0, first.to_vec())]);
     }
-    // An unsupported record stops the observer, and is reported.
+    // Send a record of an unknown type. The observer should stop and report the record's offset.
     let unknown = [Bytes::from_static(&[1, 0xff, 0x7f, 0])];
     let unknown =
         batches::record_batches(Offset(0), LeaderEpoch(1), Timestamp(7), unknown, (100, 9)).unwrap().remove(0);
@@ -509,7 +509,7 @@ async fn invalid_responses_are_rejected_with_backoff() {
     observer.shutdown().await;
     assert_eq!(applied.lock().iter().map(|one| one.end.0).collect::<Vec<_>>(), [1, 2]);
     assert!(positions(&requests)[1..16].iter().all(|position| *position == (1, 2)), "{:?}", positions(&requests));
-    // The backoff doubles up to a second, and is reset after a success.
+    // Check the gaps between requests: the backoff should double up to a second, and be reset after a success.
     let waits = [0, 50, 100, 200, 400, 800, 1000, 1000, 1000, 1000, 1000, 1000, 1000, 0, 50];
     let at: Vec<i64> = requests.lock().iter().map(|request| request.2).collect();
     for (gap, longest) in at.windows(2).map(|pair| pair[1] - pair[0]).zip(waits) {
@@ -541,7 +541,7 @@ async fn an_incomplete_or_corrupt_snapshot_is_rejected() {
         Err(io::ErrorKind::NotFound.into()),
         chunk(bytes.slice(..half), size),
         Err(io::ErrorKind::ConnectionReset.into()),
-        // The download resumes after the connection error.
+        // Send only the second half: after a connection error, the download should resume where it stopped.
         chunk(bytes.slice(half..), size),
     ];
     let snapshot_response = || response(9, id.end.0, Fetched::Snapshot(id));
@@ -559,7 +559,7 @@ async fn an_incomplete_or_corrupt_snapshot_is_rejected() {
     assert!(left.lock().is_empty(), "each invalid chunk should be rejected at once");
     observer.shutdown().await;
     assert_eq!(snapshot::list(&copy.metadata_dir()).unwrap(), [id]);
-    // The log continues after the snapshot.
+    // Check that the old log is gone, and that the only segment starts at the snapshot's end offset.
     let logs: Vec<_> = copy.files().into_iter().filter(|name| name.ends_with(".log")).collect();
     assert_eq!(logs, [format!("{:020}.log", id.end.0)]);
 }

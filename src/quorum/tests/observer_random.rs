@@ -61,7 +61,7 @@ impl History {
         self.log.push(Batch { base, end: base + names.len() as i64, epoch, names, bytes });
     }
 
-    /// Elects a leader that has the committed records, and perhaps not all of the others.
+    /// Elects a leader that has the committed records, but may lack uncommitted ones.
     fn elect(&mut self) {
         let lost = self.log.iter().filter(|one| one.base >= self.committed).count() as u64;
         let keep = self.log.len() - self.dice.below(lost + 1) as usize;
@@ -113,7 +113,7 @@ impl History {
         self.log.iter().rfind(|one| one.end <= end).map_or(0, |one| one.epoch)
     }
 
-    /// Returns the end of an epoch, or of the last one before it (`ReplicatedLog.validateOffsetAndEpoch`).
+    /// Returns the log's highest epoch up to `epoch`, and its end offset (`ReplicatedLog.validateOffsetAndEpoch`).
     fn end_of(&self, epoch: i32) -> (i32, i64) {
         let last = self.log.iter().rfind(|one| one.epoch <= epoch);
         last.map_or((0, 0), |last| (last.epoch, last.end))
@@ -213,7 +213,7 @@ async fn follow(seed: u64) {
     for (end, AppliedImage { image, epoch, .. }) in &all {
         let before: Vec<&String> =
             history.log.iter().take_while(|one| one.end <= *end).flat_map(|one| &one.names).collect();
-        assert!(before.len() as i64 == *end, "{end} is not the end of a committed batch");
+        assert!(before.len() as i64 == *end, "offset {end} should be the end of a committed batch");
         assert_eq!(image.topics().count(), before.len(), "at {end}");
         assert_eq!(history.epoch_at(*end), epoch.0, "at {end}");
         assert!(before.iter().all(|name| image.topic(name).is_some()), "at {end}");

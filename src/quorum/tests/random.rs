@@ -12,7 +12,7 @@ use super::*;
 /// Runs the random schedule that `seed` generates.
 async fn history(seed: u64) {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-    // Every third seed uses slow links and large entries, which are sent in parts. Some parts arrive twice.
+    // Every third seed uses slow links and large Raft entries, which are sent in parts. Some parts arrive twice.
     let far_apart = seed % 3 == 2;
     let mut cluster = Cluster::formatted(|config| {
         config.log.snapshot_bytes = 3_000;

@@ -179,7 +179,7 @@ fn a_new_future_log_starts_at_the_current_log_start_offset() {
     assert_eq!(
         next_step(&current, &late),
         FutureLogStep::StartAt(Offset(3)),
-        "the future log lacks a record of the current log"
+        "a future log that starts later than the current log should start over"
     );
 }
 
@@ -196,7 +196,7 @@ fn records_that_a_new_leader_replaced_are_copied_again() {
     assert_eq!(next_step(&current, &future), FutureLogStep::Truncate(Offset(3)));
     while step(&current, &mut future, 1) {}
     assert_eq!(current.records, future.records);
-    // The current log loses the whole latest epoch.
+    // Remove all of the latest epoch from the current log. The future log must then be truncated too.
     current.truncate(3);
     assert_eq!(next_step(&current, &future), FutureLogStep::Truncate(Offset(3)));
 }
@@ -213,7 +213,8 @@ fn the_controller_assigns_the_target_directory_before_the_logs_are_replaced() {
     assert_eq!(promotion.next(true, assigned(current)), PromotionStep::Wait);
     assert_eq!(promotion.next(false, assigned(target)), PromotionStep::Copy);
     assert_eq!(promotion.next(true, assigned(target)), PromotionStep::Replace);
-    // An assignment from before a restart may have been withdrawn since, so it is requested again.
+    // An assignment from before a restart may have been withdrawn since, so a new `Promotion` must request it again,
+    // even if the target directory is already assigned.
     assert_eq!(Promotion::to(target).next(true, assigned(target)), PromotionStep::Assign);
     assert_eq!(Promotion::to(target).next(true, AssignedDirectory::Directory(None)), PromotionStep::Assign);
     assert_eq!(Promotion::to(target).next(true, AssignedDirectory::Unsupported), PromotionStep::Replace);

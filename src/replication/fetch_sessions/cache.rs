@@ -137,7 +137,7 @@ impl Cache {
     /// possible. Stale sessions go first, then those that are less valuable than the new one.
     fn sessions_to_evict(&self, privileged: bool, size: usize, now: Timestamp) -> Option<BTreeSet<i32>> {
         let stale = self.by_last_use.iter().take_while(|(used, _)| now.ms_since(*used) > EVICTION_MS);
-        // A consumer evicts at most one session that is in use, so that a huge fetch cannot displace all others.
+        // Let a consumer evict at most one non-stale session, so that one huge session cannot displace all others.
         let (evictable, most) =
             if privileged { (&self.evictable_by_privileged, usize::MAX) } else { (&self.evictable_by_all, 1) };
         let less_valuable = evictable.iter().take_while(|value| (privileged, size, 0) >= **value).take(most);

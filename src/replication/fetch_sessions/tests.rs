@@ -93,9 +93,9 @@ fn the_response_after_an_error_always_contains_the_partition() {
 fn a_partition_with_records_moves_to_the_end() {
     let sessions = with_session();
     let context = sessions.begin(request(7, 1, &[(1, 6), (4, 0)], &[2]), NOW).unwrap();
-    assert_eq!(to_read(&context), [(0, 0), (1, 6), (4, 0)], "1 should stay in place, 4 be added and 2 removed");
+    assert_eq!(to_read(&context), [(0, 0), (1, 6), (4, 0)], "t-1 should stay in place, t-4 be added and t-2 removed");
     let all = statuses(&context, |partition| PartitionStatus { has_records: partition == 0, ..UNCHANGED });
-    assert_eq!(sessions.finish(&context, &all, NOW, || 0).include, [true, false, true], "0 and 4 should be sent");
+    assert_eq!(sessions.finish(&context, &all, NOW, || 0).include, [true, false, true], "t-0 and t-4 should be sent");
     let context = sessions.begin(request(7, 2, &[], &[]), NOW).unwrap();
     assert_eq!(to_read(&context), [(1, 6), (4, 0), (0, 0)]);
 }
@@ -183,7 +183,7 @@ fn sessions_are_evicted_to_make_room_for_partitions() {
     let later = cache::EVICTION_MS + 1;
     let sessions = FetchSessions::with_room(9, 6);
     assert_eq!([1, 2, 3].map(|id| open(&sessions, false, 2, 0, id)), [1, 2, 3]);
-    assert_eq!((open(&sessions, true, 7, later, 4), sessions.len()), (0, 3), "nothing should be evicted in vain");
+    assert_eq!((open(&sessions, true, 7, later, 4), sessions.len()), (0, 3), "an oversized session should evict none");
     assert_eq!((open(&sessions, false, 4, later, 5), sessions.len()), (5, 2), "two sessions should be evicted");
     assert_eq!(open(&sessions, true, 6, later, 6), 6, "a follower should also evict active consumer sessions");
     assert_eq!((sessions.len(), sessions.partitions(), sessions.evictions()), (1, 6, 4));

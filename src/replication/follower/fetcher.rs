@@ -26,7 +26,7 @@ pub struct PartitionRequest {
 /// The next Fetch request for a leader (`FetchSessionHandler.FetchRequestData`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchRequestData {
-    /// The fetch session id, or 0.
+    /// The fetch session id; 0 if there is no session yet.
     pub session_id: i32,
     /// The session epoch; 0 opens a session.
     pub epoch: i32,
@@ -161,7 +161,7 @@ impl Fetcher {
         self.session.on_response(status)
     }
 
-    /// Opens a new session with the next request. Needed when the last request got no response: the leader may or may
+    /// Makes the next request open a new session. Needed when the last request got no response: the leader may or may
     /// not have received that request.
     pub fn restart_session(&mut self) {
         self.session.restart();

@@ -38,8 +38,8 @@ impl FetchSessionHandler {
     /// Applies a response.
     ///
     /// # Errors
-    /// The top-level error of the response. The next request then opens a new session, and closes this one if it still
-    /// exists.
+    /// The top-level error of the response. The next request then opens a new session, and closes the current session
+    /// if it still exists.
     pub(super) fn on_response(&mut self, status: SessionStatus) -> Result<(), ErrorCode> {
         match status.error {
             ErrorCode::None => {}
@@ -59,7 +59,7 @@ impl FetchSessionHandler {
         Ok(())
     }
 
-    /// Opens a new session with the next request, in place of this one. Needed when it is unclear which session epoch
+    /// Makes the next request replace the current session with a new one. Needed when it is unclear which session epoch
     /// the leader expects.
     pub(super) fn restart(&mut self) {
         self.epoch = INITIAL_EPOCH;

@@ -102,18 +102,18 @@ fn a_diverging_log_is_truncated_to_the_end_of_the_last_common_epoch() {
     assert_eq!(
         diverge(&log, 4, 25),
         FollowerStep::Truncate(Offset(25)),
-        "the leader has fewer records of the same epoch"
+        "the log should be truncated to the leader's end offset of epoch 4"
     );
     assert_eq!(diverge(&log, 3, 15), FollowerStep::Truncate(Offset(15)));
-    assert_eq!(diverge(&log, 3, 40), FollowerStep::Truncate(Offset(20)), "the follower has fewer records of epoch 3");
+    assert_eq!(diverge(&log, 3, 40), FollowerStep::Truncate(Offset(20)), "the local end of epoch 3 should be used");
     assert_eq!(
         diverge(&log, 2, 12),
         FollowerStep::Truncate(Offset(10)),
-        "the follower lacks epoch 2: epoch 1 is compared next"
+        "a follower without epoch 2 should truncate to the end of epoch 1"
     );
-    assert_eq!(diverge(&log, 0, 3), FollowerStep::Truncate(Offset(0)), "the follower has only newer epochs");
+    assert_eq!(diverge(&log, 0, 3), FollowerStep::Truncate(Offset(0)), "all epochs after 0 should be removed");
     assert_eq!(diverge(&log, -1, 12), FollowerStep::Truncate(Offset(12)));
-    assert_eq!(diverge(&log, -1, -1), FollowerStep::Truncate(Offset(30)), "the leader has no epochs");
+    assert_eq!(diverge(&log, -1, -1), FollowerStep::Truncate(Offset(30)), "an undefined offset should remove nothing");
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn errors_delay_the_fetch_and_a_fenced_leader_epoch_stops_it() {
     let mut follower = follow(&log);
     let error = PartitionResponse::Failed(ErrorCode::NotLeaderOrFollower);
     let mut now = 0;
-    // The leader may not have received the metadata yet: retry soon, then back off exponentially.
+    // Expect a quick first retry, since the leader's metadata may merely be late, and then exponential backoff.
     for wait in [10, 20, 40, 80, 160, 320, 500, 500] {
         assert_eq!(follower.on_response(error, &log, backoff(now)), FollowerStep::Wait);
         now += wait;
@@ -191,7 +191,7 @@ fn an_incremental_fetch_contains_only_changed_partitions() {
         .unwrap();
     assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 1, vec![1], vec![]));
     fetcher.on_response(session(77)).unwrap();
-    assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 2, vec![], vec![]), "no partition has changed");
+    assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 2, vec![], vec![]), "no partition should be sent");
     fetcher.on_response(session(77)).unwrap();
     fetcher.remove(key(0));
     assert_eq!(shape(fetcher.request(Timestamp(0))), (77, 3, vec![], vec![0]));
@@ -229,9 +229,9 @@ fn responses_to_outdated_requests_are_ignored() {
     let mut fetcher = fetcher();
     assert!(fetcher.current_follower(key(0)).is_some());
     let _ = fetcher.add(key(0), LeaderEpoch(10), &log_with(&[(1, 0)], 10));
-    assert!(fetcher.current_follower(key(0)).is_none(), "the leader epoch has changed since the request");
+    assert!(fetcher.current_follower(key(0)).is_none(), "a response for an old leader epoch should be ignored");
     let _ = fetcher.update(key(1), LeaderEpoch(9), Offset(0), |follower| follower.truncated(Offset(5), None));
-    assert!(fetcher.current_follower(key(1)).is_none(), "the fetch offset has changed since the request");
+    assert!(fetcher.current_follower(key(1)).is_none(), "a response for an old fetch offset should be ignored");
     fetcher.remove(key(2));
     assert!(fetcher.current_follower(key(2)).is_none());
 }

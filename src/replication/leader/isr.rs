@@ -81,7 +81,7 @@ impl Leader {
             // Drop the change: the controller did not apply it, and the local partition epoch is still current.
             IsrChangeResult::Failed(ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica) => {
                 self.pending = None;
-                // A rejected shrink is retried at the next tick, not at once.
+                // Skip `on_tick` after a rejected shrink, or the same shrink would be proposed again at once.
                 if was_expansion { self.on_tick(now, brokers) } else { self.advance_high_watermark(now, brokers) }
             }
             // The local state is stale: do not retry, and keep the change pending until newer metadata arrives.

@@ -135,7 +135,8 @@ fn the_progress_of_followers_is_forgotten_if_another_broker_may_have_been_leader
         let _ = case.append(15);
         let _ = case.fetch(2, 15);
         let _ = case.fetch(3, 10);
-        // Follower 3 leaves the ISR, so only follower 2 holds back the high watermark.
+        // Remove follower 3 from the ISR, so that the high watermark depends only on follower 2's progress. A jump from
+        // epoch 5 to 7 means that another broker may have led in between.
         let effects = case.leader.on_metadata(leadership(epoch, 9, &[1, 2]), Timestamp(0), &case.brokers);
         assert_eq!(effects, expected, "epoch {epoch}");
     }
@@ -144,7 +145,7 @@ fn the_progress_of_followers_is_forgotten_if_another_broker_may_have_been_leader
 #[test]
 fn a_leader_alone_in_the_isr_commits_if_min_insync_replicas_allows() {
     let mut case = case(&[1], 10, 10);
-    assert_eq!(case.append(12), LeaderEffects::default(), "min.insync.replicas is 2");
+    assert_eq!(case.append(12), LeaderEffects::default(), "nothing should commit while min.insync.replicas is 2");
     assert_eq!(case.leader.check_min_isr(), Err(ErrorCode::NotEnoughReplicas));
     let config = IsrConfig { min_insync: 1, ..CONFIG };
     assert_eq!(case.leader.on_config(config, Timestamp(0), &case.brokers), advanced(12));
@@ -191,7 +192,7 @@ fn a_fenced_follower_does_not_hold_back_the_high_watermark() {
     let expansion = case.fetch(3, 10).isr_change.unwrap();
     let _ = case.complete(&expansion, IsrChangeResult::Failed(ErrorCode::IneligibleReplica));
     let _ = case.append(12);
-    assert_eq!(case.fetch(2, 12), LeaderEffects::default(), "follower 3 caught up a moment ago");
+    assert_eq!(case.fetch(2, 12), LeaderEffects::default(), "the leader should wait for caught-up follower 3");
     case.brokers.set(3, 30, false);
     assert_eq!(case.leader.on_brokers_changed(Timestamp(0), &case.brokers), advanced(12));
 }
@@ -202,7 +203,7 @@ fn a_follower_that_lags_by_one_fetch_stays_in_the_isr() {
     for round in 1..20 {
         case.now = round * 400;
         let _ = case.append(round * 10);
-        // Each follower reaches the leader's log end offset as of its previous fetch, never the current one.
+        // Keep both followers one append behind: they fetch from the leader's log end offset of the previous round.
         let _ = case.fetch(2, (round - 1) * 10);
         let _ = case.fetch(3, (round - 1) * 10);
         assert_eq!(case.tick(), None, "round {round}");
@@ -216,14 +217,15 @@ fn a_follower_proposed_for_the_isr_holds_back_the_high_watermark_at_once() {
     let isr_change = case.fetch(3, 10).isr_change.unwrap();
     assert_eq!(replicas(&isr_change), [(1, 10), (2, 20), (3, 30)]);
     let _ = case.append(11);
-    assert_eq!(case.fetch(2, 11), LeaderEffects::default(), "replica 3 may be in the ISR already");
+    assert_eq!(case.fetch(2, 11), LeaderEffects::default(), "the leader should wait for proposed follower 3");
     assert_eq!(case.accept(&isr_change), LeaderEffects::default());
     assert_eq!(case.fetch(3, 11), advanced(11));
 }
 
 #[test]
 fn a_follower_below_the_start_of_the_leader_epoch_does_not_join_the_isr() {
-    // This leader's high watermark is stale: follower 3 may lack records that the previous leader had committed.
+    // Start the epoch at offset 10 with a stale high watermark of 4. The previous leader may have committed all 10
+    // records, so follower 3 must have them all before it joins.
     let mut case = case(&[1, 2], 10, 4);
     assert_eq!(case.fetch(3, 9).isr_change, None);
     assert!(case.fetch(3, 10).isr_change.is_some());
@@ -235,7 +237,7 @@ fn a_follower_that_is_fenced_or_has_a_stale_broker_epoch_does_not_join_the_isr()
     case.brokers.set(3, 30, false);
     assert_eq!(case.fetch(3, 10).isr_change, None);
     case.brokers.set(3, 31, true);
-    assert_eq!(case.fetch_as(3, 30, 10), Err(ErrorCode::NotLeaderOrFollower), "broker epoch 30 is stale");
+    assert_eq!(case.fetch_as(3, 30, 10), Err(ErrorCode::NotLeaderOrFollower), "broker epoch 30 should be stale");
     assert_eq!(replicas(&case.fetch_as(3, 31, 10).unwrap().isr_change.unwrap()), [(1, 10), (2, -1), (3, 31)]);
 }
 
@@ -251,7 +253,7 @@ fn a_caught_up_follower_outside_the_isr_holds_back_the_high_watermark() {
     let first = case.fetch(3, 10).isr_change.unwrap();
     assert_eq!(case.complete(&first, IsrChangeResult::Failed(ErrorCode::IneligibleReplica)), LeaderEffects::default());
     let _ = case.append(12);
-    assert_eq!(case.fetch(2, 12), LeaderEffects::default(), "follower 3 is caught up and may be proposed again");
+    assert_eq!(case.fetch(2, 12), LeaderEffects::default(), "the leader should wait for caught-up follower 3");
     case.now = 5_000;
     let _ = case.append(13);
     assert_eq!(case.fetch(2, 13), advanced(13));
@@ -291,7 +293,7 @@ fn late_metadata_for_an_accepted_isr_change_does_not_drop_the_next_one() {
     let _ = case.leader.on_metadata(leadership(5, 8, &[1, 2]), Timestamp(0), &case.brokers);
     case.now = 5_000;
     let _ = case.append(11);
-    assert_eq!(case.fetch(2, 11), LeaderEffects::default(), "replica 3 may be in the ISR by now");
+    assert_eq!(case.fetch(2, 11), LeaderEffects::default(), "the leader should still wait for proposed follower 3");
     let _ = case.accept(&second);
     assert_eq!(case.fetch(3, 11), advanced(11));
 }
@@ -315,7 +317,7 @@ fn consumers_read_from_the_replica_in_their_rack() {
         closest_replica(rack, Some("a"), case.leader.candidates(Offset(from), Timestamp(0)).map(racks))
     };
     assert_eq!(choose(&case, "b", 5), Some(NodeId(2)), "the most caught-up replica should be chosen");
-    assert_eq!(choose(&case, "a", 5), None, "the leader is in this rack");
+    assert_eq!(choose(&case, "a", 5), None, "a consumer in the leader's rack should stay with the leader");
     assert_eq!(choose(&case, "c", 5), None);
     assert_eq!(choose(&case, "", 5), None);
 }
@@ -334,13 +336,13 @@ fn the_low_watermark_is_the_lowest_log_start_offset_of_live_replicas() {
     };
     let low = |case: &Case, start: i64| case.leader.low_watermark(Offset(start), &case.brokers).0;
     assert!(start_at(&mut case, 2, 4));
-    assert_eq!(low(&case, 5), -1, "replica 3 has not fetched yet");
+    assert_eq!(low(&case, 5), -1, "the low watermark should be unknown until replica 3 has fetched");
     assert!(start_at(&mut case, 3, 7));
     assert_eq!(low(&case, 5), 4);
     assert!(start_at(&mut case, 2, 5));
     assert!(!start_at(&mut case, 2, 5));
     assert_eq!(low(&case, 6), 5);
     case.brokers.set(2, 2, false);
-    assert_eq!(low(&case, 8), 7, "broker 2 is fenced");
-    assert_eq!(low(&case, 6), 6, "the leader's log start offset is the lowest");
+    assert_eq!(low(&case, 8), 7, "fenced broker 2 should be ignored");
+    assert_eq!(low(&case, 6), 6, "the leader's own log start offset should count too");
 }

@@ -114,7 +114,7 @@ impl ProducerStateEntry {
         } else if batch.producer_epoch != self.epoch {
             batch.base_sequence == Sequence(0)
         } else {
-            // The next number is 0 after -1 (no batch yet), and also after 2^31-1.
+            // No special cases are needed: `plus(1)` returns 0 both for -1 (no batch yet) and for 2^31-1.
             batch.base_sequence == last.plus(1)
         };
         let error = ProducerError::Sequence { id: batch.producer_id, sequence: batch.base_sequence, last };

@@ -56,7 +56,7 @@ impl Producers {
         out.freeze()
     }
 
-    /// Decodes a snapshot that was taken at `end_offset`, without producers that have expired since.
+    /// Decodes a snapshot that was taken at `end_offset`, leaving out producers that have expired by `now`.
     pub fn from_snapshot(
         bytes: &[u8],
         end_offset: Offset,

@@ -10,7 +10,7 @@ use super::{ProducerError, Producers};
 use crate::validate::BatchInfo;
 
 /// The maximum number of pending verifications; the oldest is evicted first. A limit is needed because clients can
-/// start one for any producer id.
+/// start a verification for any producer id.
 const MAX_VERIFICATIONS: usize = 10_000;
 
 /// The verification of a producer that has no open transaction yet. Until the first append, all of the producer's
@@ -83,9 +83,9 @@ impl Producers {
         Ok(TransactionCheck::Verified(verification.guard))
     }
 
-    /// Checks that the leader may append a batch of a transaction now. Data needs an open or verified transaction. A
-    /// late marker of transaction version 2 is rejected: it has the same epoch as the next transaction, and would
-    /// wrongly end that transaction (KAFKA-19999).
+    /// Checks that the leader may append a batch of a transaction now. A data batch needs an open or verified
+    /// transaction. A late marker of transaction version 2 is rejected: it has the same epoch as the next transaction,
+    /// and would wrongly end that transaction (KAFKA-19999).
     pub(super) fn check_transaction(&self, batch: &BatchInfo, check: TransactionCheck) -> Result<(), ProducerError> {
         if !batch.is_transactional {
             return Ok(());

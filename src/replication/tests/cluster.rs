@@ -115,7 +115,7 @@ enum PendingStep {
         step: FollowerStep,
         response: Response,
     },
-    /// The log is changed, but the fetcher is not updated yet.
+    /// The log has been appended to or truncated, but the fetcher has not been told yet.
     LogChanged {
         epoch: LeaderEpoch,
         end: Offset,
@@ -272,7 +272,7 @@ impl Cluster {
         let now = Timestamp(self.now);
         let Some(broker) = self.brokers.get_mut(&id).filter(|broker| broker.up) else { return };
         let Role::Follower(fetcher) = &mut broker.role else { return };
-        fetcher.restart_session(); // Every request opens a session, since earlier responses may be lost or late.
+        fetcher.restart_session(); // Open a new fetch session each time: earlier responses may be lost or late.
         let Some(request) = fetcher.request(now) else { return };
         let Some((_, request)) = request.partitions.first().copied() else { return };
         let (leader_id, broker_epoch) = (broker.image.leader, BrokerEpoch(broker.epoch));
@@ -378,7 +378,8 @@ impl Cluster {
                         disk.truncate(end);
                         None
                     }
-                    // Only an unclean election could cause this, and the simulation has none.
+                    // Fail the test: an offset can be out of range only after an unclean election, and the simulation
+                    // has none.
                     (FollowerStep::ListOffsets, _) => panic!("the fetch offset of broker {id} is out of range"),
                     _ => return,
                 };
@@ -553,7 +554,7 @@ impl Cluster {
             broker.disk.high_watermark = high_watermark.0;
             let log = &broker.disk.log[..high_watermark.0 as usize];
             let known = log.len().min(self.committed.len());
-            assert_eq!(log[..known], self.committed[..known], "{id} contradicts the committed records");
+            assert_eq!(log[..known], self.committed[..known], "broker {id} should have the committed records");
             self.committed.extend_from_slice(&log[known..]);
         }
         let Role::Leader(leader) = &broker.role else { return };

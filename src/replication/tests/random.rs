@@ -78,5 +78,8 @@ fn the_events_lead_to_elections_truncations_and_commits() {
         truncations += cluster.truncations;
         committed += cluster.committed();
     }
-    assert!(elections > 300 && truncations > 30 && committed > 500, "{elections} {truncations} {committed}");
+    assert!(
+        elections > 300 && truncations > 30 && committed > 500,
+        "there should be more activity: {elections} elections, {truncations} truncations, {committed} committed records"
+    );
 }

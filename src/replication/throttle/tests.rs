@@ -1,10 +1,10 @@
-//! Rates over simulated time.
+//! Tests of the replication throttle, in simulated time.
 
 use super::*;
 
 const KIB: i64 = 1_024;
 
-/// Sends `chunk` bytes whenever the throttle allows, and checks every `step_ms`. Returns the bytes sent in each second.
+/// Every `step_ms`, sends chunks of `chunk` bytes until the quota is exceeded. Returns the bytes sent in each second.
 fn send(throttle: &mut Throttle, chunk: i64, step_ms: i64, from_ms: i64, seconds: i64) -> Vec<i64> {
     (0..seconds)
         .map(|second| {

@@ -10,7 +10,7 @@ use crate::scram::{MIN_ITERATIONS, ScramCredential, ScramMechanism};
 pub(super) const OTHER_AUTHORIZATION_ID: &str =
     "Authentication failed: Client requested an authorization id that is different from username";
 
-/// The state of an exchange.
+/// The server's state during one SCRAM exchange.
 #[derive(Debug)]
 pub struct ScramServer {
     mechanism: ScramMechanism,

@@ -1,9 +1,9 @@
 //! The checkpoints of one log directory, with an in-memory copy of what is on disk.
 //!
-//! A checkpoint is keyed by topic and partition and rarely written, so it can outlive the log that it describes: a
-//! topic is deleted and created again, or the log is truncated. Therefore the checkpoint is rewritten before the log's
-//! files change, so that a restart never applies a stale offset to them. A log whose offsets must be lowered registers
-//! a [`Limit`], and one write applies the pending limits of all logs.
+//! A checkpoint is keyed by topic and partition and rarely written, so it can outlive the log that it describes, as
+//! when a topic is deleted and created again, or the log is truncated. Therefore the checkpoint is rewritten before the
+//! log's files change, so that a restart never applies a stale offset to them. A log whose offsets must be lowered
+//! registers a [`Limit`], and one write applies the pending limits of all logs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -91,11 +91,12 @@ impl DirCheckpoints {
     /// Applies all pending limits at once, rewriting each file that has an offset above its log's limit.
     pub fn apply_limits(&self) -> Result<(), CheckpointError> {
         let mut on_disk = self.on_disk.lock();
-        // Hold the lock until all files are written: other logs may rely on this write to persist their limits.
+        // Keep `limits` locked until all files are written: other logs may rely on this call to persist their limits.
         let mut limits = self.limits.lock();
         for name in ALL {
             let Some(known) = on_disk.get_mut(name) else { continue };
-            // Lower a copy, and update `known` only after the write, so that the next call retries a failed write.
+            // Lower the offsets in a copy, and update `known` only after the write, so that the next call retries a
+            // failed write.
             let mut lowered = None;
             for (at, limit) in &*limits {
                 let max_offset = if name == RECOVERY_POINT { limit.recovery_point } else { limit.end };

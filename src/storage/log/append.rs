@@ -171,7 +171,7 @@ impl Log {
         let bytes: u64 = slices.iter().map(|slice| slice.len() as u64).sum();
         let newest = placed.iter().map(|batch| batch.info.max_timestamp).max().unwrap_or(Timestamp::NONE);
         self.roll_if_needed(writer, bytes, first.base, last.last(), newest, now)?;
-        // Write the epoch to `leader-epoch-checkpoint` before writing its first record.
+        // Write the epoch to `leader-epoch-checkpoint` before writing the epoch's first record.
         match epoch_start {
             Some((epoch, start)) => self.assign_epoch(writer, epoch, start)?,
             None => {
@@ -184,7 +184,7 @@ impl Log {
         let position = active.size();
         let file = active.file().map_err(StorageError::Io)?;
         if let Err(error) = file.write_vectored_at(slices, position) {
-            // Truncate the partial write, so that later batches do not follow a torn batch.
+            // Remove any partly written bytes, so that later batches do not follow a torn batch.
             return Err(match file.set_len(position) {
                 Ok(()) => StorageError::Io(error),
                 Err(_) => self.fail(error),

@@ -162,7 +162,8 @@ impl Log {
     /// # Errors
     /// The disk failed, or a segment was deleted meanwhile.
     pub fn cleanable(&self, now: Timestamp) -> io::Result<CleanableRange> {
-        // A truncation bumps the generation. Read the generation first, so that later truncations invalidate the range.
+        // The generation is a counter that is bumped to abort compactions, for example on truncation. Read it before
+        // the segments, so that any later truncation invalidates the range.
         let generation = self.cleaning_generation();
         let segments = self.segments.read().clone();
         let config = self.config();
@@ -339,7 +340,7 @@ impl Cleaning {
         if is_full {
             left.clear();
         } else if reading.is_over() {
-            // Advance to the end of the segment, past any offset gap after its last record.
+            // Mark the whole segment as mapped, including any offset gap after its last record.
             map.set_latest(end.plus(-1));
             left.pop_front();
         } else {
@@ -478,7 +479,7 @@ impl SegmentGroup {
         if matches!(swapped, Ok(false)) {
             return Err(CleanError::Interrupted);
         }
-        // Keep the files even if the swap failed midway: recovery needs them at the next startup.
+        // Keep the new segments' files even if the swap failed midway: recovery needs them at the next startup.
         self.output.keep();
         Ok(swapped.map(drop)?)
     }

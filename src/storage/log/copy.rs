@@ -64,7 +64,7 @@ impl Log {
         self.truncations.load(Ordering::Acquire)
     }
 
-    /// Does one copy step: truncates this future log where it diverges from `current`, or copies up to `max_bytes`, and
+    /// Does one copy step: truncates this future log where it diverges from `current`, or copies up to `max_bytes`, but
     /// at least one batch. Also copies the high watermark and the log start offset.
     pub fn copy_from(&self, current: &Self, max_bytes: usize, now: Timestamp) -> Result<CopyStep, CopyError> {
         let step = match alter_log_dirs::next_step(current, self) {

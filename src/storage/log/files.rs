@@ -138,9 +138,8 @@ pub(super) fn write_topic_id(dir: &Path, id: TopicId) -> io::Result<()> {
     host::fs::write_atomically(dir.join(METADATA), topic_id_text(id).as_bytes())
 }
 
-/// Hard-links `partition.metadata` from `sibling`, another partition directory of the same topic. Falls back to
-/// [`write_topic_id`]. Either way the content is on disk before the name exists, so a power cut leaves the whole file
-/// or none.
+/// Hard-links `partition.metadata` from `sibling`, another partition directory of the same topic. Falls back to writing
+/// a new file. Either way the content is on disk before the name exists, so a power cut leaves the whole file or none.
 pub(super) fn share_topic_id(dir: &Path, id: TopicId, sibling: Option<&Path>) -> io::Result<()> {
     let path = dir.join(METADATA);
     // Fall back to writing the file if linking fails: the sibling's file may be deleted or have too many links, or the

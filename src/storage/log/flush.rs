@@ -89,7 +89,7 @@ impl Log {
     }
 
     pub(super) fn flush_held(&self, writer: MutexGuard<'_, Writer>, upto: Offset) -> Result<(), StorageError> {
-        // Release the writer lock, so that appends continue while this flush waits for its turn.
+        // Release the writer lock, so that appends continue while this flush waits for the `flushing` lock.
         drop(writer);
         // A concurrent flush may be syncing files that this one depends on, so wait for it to finish before the
         // recovery point moves.
@@ -97,7 +97,7 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let log_end = *self.log_end.read();
-        // If the active segment is synced anyway, extend the flush to everything appended meanwhile.
+        // If the active segment has to be synced anyway, extend the flush to everything appended meanwhile.
         let upto = if upto > log_end.base { log_end.end } else { upto };
         let from = self.recovery_point();
         if upto <= from && !self.is_sealed_dirty.load(Ordering::Acquire) {

@@ -116,7 +116,7 @@ impl<E: Entry> Index<E> {
         File::open_append_rw(path)?.set_len(0)
     }
 
-    /// Returns the last entry that satisfies `before`, which must be true for a prefix of the entries only. `open`
+    /// Returns the last entry that satisfies `before`, which must be true up to some entry and false after it. `open`
     /// opens the file, if needed.
     pub(super) fn floor(
         &self,

@@ -14,8 +14,9 @@ use super::offset_index::OffsetEntry;
 use super::time_index::TimeEntry;
 pub use super::txn_index::read as aborted_txns;
 
-/// Calls `visit` with each batch of a segment or snapshot and its position, until `visit` returns `Break`. Returns the
-/// position after the last batch, and the parse error if invalid bytes follow it. Checksums are not checked.
+/// Calls `visit` with the position and content of each batch in a segment or metadata snapshot, until `visit` returns
+/// `Break`. Returns the position after the last batch, and the parse error if invalid bytes follow it. Checksums are
+/// not checked.
 ///
 /// # Errors
 /// The file cannot be read, or `visit` fails.
@@ -43,7 +44,8 @@ pub fn time_index(path: &Path, base: Offset) -> io::Result<Vec<(Timestamp, Offse
     Ok(entries::<TimeEntry>(path, base)?.iter().map(|entry| (entry.timestamp, entry.offset)).collect())
 }
 
-/// Reads the entries up to the first all-zero entry: Apache Kafka preallocates the indexes of active segments.
+/// Reads the entries up to the first all-zero entry, because Apache Kafka preallocates the indexes of active segments
+/// and leaves the unused part zeroed.
 fn entries<E: Entry>(path: &Path, base: Offset) -> io::Result<Vec<E>> {
     let bytes = host::fs::read(path)?;
     let used = bytes.chunks_exact(E::LEN).take_while(|entry| entry.iter().any(|byte| *byte != 0));

@@ -62,7 +62,7 @@ impl Log {
         self.partition_dir.rename(to).map_err(|error| self.fail(error))
     }
 
-    /// Deletes the log and its directory at once. Readers continue until they close their files.
+    /// Deletes the log and its directory immediately. Readers can still read the files that they have open.
     pub fn delete(&self) -> io::Result<()> {
         let mut writer = self.writer.lock();
         self.abort_cleaning();

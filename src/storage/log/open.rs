@@ -127,7 +127,8 @@ impl Log {
                 next_offset: loaded.end,
                 deleted_files: loaded.deleted_files,
                 last_flush: now,
-                // After a clean shutdown, the directory's name and the leader epochs need no further sync.
+                // Mark the partition's entry in the log directory and the leader epoch file as unsynced, unless a clean
+                // shutdown has already synced them.
                 unsynced: Unsynced { name: !options.clean, files: true, epochs: !options.clean },
                 is_limited: false,
                 closed: false,

@@ -12,7 +12,7 @@ use super::error::is_corruption;
 use super::segment::Segment;
 use super::{AbortedTxn, Log, ReadError, StorageError};
 
-/// The number of sealed segments per log whose files stay open for readers.
+/// The number of sealed (no longer active) segments per log whose files stay open for readers.
 const KEPT_OPEN: usize = 2;
 
 /// A range of complete batches in a segment file. The file stays readable after the log has deleted it.
@@ -60,8 +60,8 @@ impl Slice {
 impl Log {
     /// Returns complete batches, starting with the one that contains `from` and ending below `upto`. That bound is the
     /// log end offset, the high watermark or the last stable offset. The size is limited to `max_bytes`, but
-    /// `min_one_batch` always allows the first batch. In a gap left by compaction, the slice starts with the next
-    /// batch. Empty if there are no records.
+    /// `min_one_batch` always allows the first batch. If `from` is in a gap left by compaction, the slice starts with
+    /// the next batch. Empty if there are no records.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `from` is below the log start offset or above the log end offset;

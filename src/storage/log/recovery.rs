@@ -311,8 +311,8 @@ impl<'a> LogLoader<'a> {
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == end => producers,
             _ if had_none && self.options.clean && self.trust_flushed => {
-                // No snapshots after a clean shutdown: skip the replay. Either no batch ever had a producer id, or the
-                // snapshots were removed on purpose.
+                // No snapshots after a clean shutdown: do not rebuild the state from the log. Either no batch ever had
+                // a producer id, or the snapshots were removed on purpose.
                 let mut producers = Producers::starting_at(start);
                 for base in newest {
                     producers.set_end_offset(base);

@@ -109,7 +109,8 @@ impl Log {
         if count == segments.len() {
             self.roll_at(writer, self.end_offset(), now)?;
         }
-        // Raise the log start offset first, or a concurrent read would skip the deleted records without an error.
+        // Raise the log start offset before removing the segments. Otherwise a concurrent read would silently skip the
+        // deleted records instead of failing as out of range.
         let start = self.segments.read().get(count).map_or(Offset(0), |segment| segment.base);
         let is_raised = self.start.fetch_max(start.0, Ordering::AcqRel) < start.0;
         let mut finish = || -> io::Result<()> {

@@ -37,7 +37,7 @@ impl Log {
             _ => now.ms_since(active.created),
         };
         let is_old = size > 0 && waited > config.max_segment_ms().saturating_sub(writer.roll_jitter_ms);
-        // The offset and time indexes store relative offsets in 31 bits, so roll if that of `last` would not fit.
+        // Roll if `last` is too far from the base offset: the indexes store relative offsets in 31 bits.
         let is_far = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_full = size > 0 && active.is_index_full(config.segment_index_bytes);
         if size + bytes > config.segment_bytes || is_old || is_full || is_far {
@@ -83,7 +83,7 @@ impl Log {
         Ok(())
     }
 
-    /// Starts `epoch` at `start`, if it is new, and writes `leader-epoch-checkpoint`.
+    /// If `epoch` is new, records that it starts at `start`. Then updates `leader-epoch-checkpoint`.
     pub(super) fn assign_epoch(
         &self,
         writer: &mut Writer,

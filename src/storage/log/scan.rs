@@ -127,7 +127,7 @@ fn part<const N: usize>(header: &[u8; HEADER_LENGTH], at: usize) -> [u8; N] {
     bytes
 }
 
-/// Checks the CRC of the batch at `position`, in chunks, if it is longer than `LARGE`. Called before a batch is read as
+/// If the batch at `position` is longer than `LARGE`, checks its CRC in chunks. Called before a batch is read as
 /// a whole: a corrupt length could otherwise cause an allocation as large as the segment.
 pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Result<(), BatchError>> {
     if len <= LARGE {

@@ -197,7 +197,7 @@ impl Segment {
         self.files.mark_deleted()
     }
 
-    /// The largest timestamp and the last offset of its batch; -1 if no record has a timestamp.
+    /// The largest timestamp (-1 if no record has one), and the last offset of the batch that contains it.
     pub(super) fn max_timestamp_so_far(&self) -> TimeEntry {
         *self.max_timestamp_so_far.lock()
     }
@@ -413,8 +413,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes unused preallocated space. Checks the file's length rather than `preallocate`, which may have changed
-    /// after the segment was created.
+    /// Removes unused preallocated space. Checks the file's length rather than the `preallocate` config, which may have
+    /// changed after the segment was created.
     pub(super) fn trim(&self) -> io::Result<()> {
         if self.file_uncached()?.len()? > self.size() { self.truncate_file() } else { Ok(()) }
     }

@@ -65,7 +65,8 @@ impl SegmentFiles {
         self.open(LOG, File::open_read)?.modified()
     }
 
-    /// Returns the file names with this suffix, in the order of renaming: `.log` first.
+    /// Returns the segment's file names with `file_suffix` appended, in the order in which the files are renamed:
+    /// `.log` first.
     pub(super) fn names(base: Offset, file_suffix: &str) -> [String; 4] {
         OF_SEGMENT.map(|suffix| format!("{}{file_suffix}", files::name(base, suffix)))
     }

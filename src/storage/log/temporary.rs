@@ -14,8 +14,8 @@ use super::scan::BatchHeaders;
 /// The suffix of deleted metadata snapshots. They are left alone here: the `quorum` crate removes them.
 const KEPT: &str = ".checkpoint.deleted";
 
-/// Removes `.deleted` and `.cleaned` files, and completes a swap if all its `.swap` files exist. Returns the remaining
-/// files.
+/// Removes `.deleted` and `.cleaned` files, and completes a swap (the replacement of segments by their compacted copy)
+/// if all its `.swap` files exist. Returns the remaining files.
 pub(super) fn tidy(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
     let found = files_in(dir)?;
     let base = |entry: &DirEntryInfo| files::parse(&entry.name).map_or(Offset::NONE, |(base, _)| base);
@@ -25,8 +25,8 @@ pub(super) fn tidy(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
     let unfinished = cleaned.map(base).min().unwrap_or(Offset(i64::MAX));
     let (mut changed, mut replaced) = (false, Offset(i64::MAX)..Offset(i64::MIN));
     let is_unfinished = |entry: &DirEntryInfo| entry.name.ends_with(SWAP) && base(entry) >= unfinished;
-    // Remove those `.swap` files first. Without the `.cleaned` files, they would look like a complete swap after a
-    // crash.
+    // Remove those `.swap` files before the `.cleaned` files. In the opposite order, a crash in between would leave
+    // what looks like a complete swap.
     for entry in found.iter().filter(|entry| is_unfinished(entry)) {
         files::remove_if_there(&entry.path)?;
     }
@@ -82,7 +82,7 @@ fn end_of(entry: &DirEntryInfo, base: Offset) -> io::Result<Offset> {
         match headers.next() {
             Ok(Some(header)) => end = header.last_offset.plus(1),
             Ok(None) => return Ok(end),
-            // Batches after the corrupt one cannot be read, so the readable part ends here.
+            // Batches after the corrupt one cannot be read, so return the end of the last readable batch.
             Err(error) if is_corruption(&error) => return Ok(end),
             Err(error) => return Err(error),
         }

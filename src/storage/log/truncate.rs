@@ -103,8 +103,8 @@ impl Log {
     /// recovery would skip the truncated range after a power cut, including any records appended there since.
     fn truncate_checkpoints(&self, end: Offset) -> io::Result<()> {
         self.recovery_point.fetch_min(end.0, Ordering::AcqRel);
-        // Keep the recovery point inside the truncated segment, so that recovery rebuilds its unsynced indexes even
-        // after a roll.
+        // Keep the recovery point inside the truncated segment, so that recovery rebuilds that segment's unsynced
+        // indexes even if the log has rolled since.
         let base = self.segment_with(end).map_or(end, |(segment, _)| segment.base);
         self.limit_checkpoints(Limit { recovery_point: end.plus(-1).max(base.min(end)), end });
         self.apply_checkpoint_limits()

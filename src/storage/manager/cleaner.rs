@@ -134,7 +134,7 @@ impl LogManager {
         }
     }
 
-    /// Rewrites the cleaner checkpoints that are too high after a truncation.
+    /// Rewrites the cleaner checkpoints whose offsets are too high because a log was truncated.
     pub(super) fn write_cleaner_checkpoints(&self) {
         for (_, hosted) in self.all_hosted() {
             if hosted.log.take_cleaner_checkpoint_lowered() {

@@ -52,7 +52,7 @@ impl LogManager {
         }
     }
 
-    /// Creates the future log of a partition in `dir`. The current log is not compacted from then on.
+    /// Creates the future log of a partition in `dir`. Compaction of the current log is paused during the move.
     ///
     /// # Errors
     /// One of the log directories is offline (it may already contain a future log), there is no current log, or the
@@ -133,8 +133,7 @@ impl LogManager {
             Err(error.into())
         };
         let (name, deleted) = (current.log.dir(), current.dir.path().join(names::deleted(at)));
-        // Each rename is synced before the next one, so that a power cut cannot keep the second rename and lose the
-        // first.
+        // Sync each rename before the next, so that a power cut cannot keep the second rename and lose the first.
         if let Err(error) = current.log.rename_dir(deleted.clone()).and_then(|()| sync(&current.dir)) {
             return failed(&current, error);
         }

@@ -95,9 +95,9 @@ impl LogManager {
         self.remove_deleted(now);
     }
 
-    /// Syncs the sealed segments of all logs that have rolled (`flush-log`). Called periodically, from a separate
-    /// thread that may block for a long time. Each directory is synced by just one thread, so that many rolls at once
-    /// do not flood the disk.
+    /// Syncs the sealed (no longer active) segments of all logs, like Kafka's `flush-log` task. Called periodically,
+    /// from a separate thread that may block for a long time. Each directory is synced by just one thread, so that many
+    /// rolls at once do not flood the disk.
     pub fn flush_sealed(&self) {
         let all = self.all_hosted().into_iter().chain(self.all_future_logs());
         let unflushed: Vec<_> = all.filter(|(_, hosted)| hosted.log.has_unflushed_segments()).collect();

@@ -61,7 +61,7 @@ impl LogManager {
             }
             match log.close() {
                 Ok(()) => {}
-                // Corruption affects only this log: the directory stays online.
+                // Corruption affects only this log, so warn and leave the directory online.
                 Err(error @ StorageError::Corrupt(_)) => tracing::warn!(partition = %at, %error, "not closed cleanly"),
                 Err(error) => {
                     dir.fail(format!("{at} could not be closed: {error}"));
@@ -126,8 +126,8 @@ impl LogManager {
     }
 }
 
-/// Returns a log's offset for a checkpoint. Log start offsets are included only if they differ from the first segment's
-/// base offset.
+/// Returns the offset to write for `log` in the checkpoint file `name`. Log start offsets are included only if they
+/// differ from the first segment's base offset.
 fn point(log: &Log, name: &str) -> Option<Offset> {
     match name {
         checkpoints::RECOVERY_POINT => Some(log.recovery_checkpoint()),

@@ -23,7 +23,7 @@ pub struct LoadSummary {
     pub recovered: usize,
     /// Number of stray logs: the metadata does not assign them to this broker, so they were renamed to `-stray`.
     pub strays: usize,
-    /// Number of future logs whose moves are still in progress.
+    /// Number of future logs: copies of replicas that are still being moved to another log directory.
     pub future_logs: usize,
     /// The duration in milliseconds.
     pub took_ms: u64,
@@ -77,8 +77,8 @@ impl LogManager {
         now: Timestamp,
     ) -> Result<LoadSummary, LoadError> {
         let started = host::clock::monotonic();
-        // Remove the clean shutdown markers only now. A startup that fails earlier has changed no log, and must not
-        // count as an unclean shutdown.
+        // Remove the clean shutdown markers only now, just before the logs are opened. A startup that fails earlier has
+        // changed no log, and must not count as an unclean shutdown.
         for directory in self.dirs.iter().filter(|directory| directory.clean.is_some() && directory.dir.is_online()) {
             let _ = directory.dir.watch(dirs::remove_clean_shutdown(directory.dir.path()));
         }
@@ -139,8 +139,8 @@ impl LogManager {
             let is_here = |at: &TopicPartition| {
                 [logs.get(at), future_logs.get(at)].into_iter().flatten().any(|it| Arc::ptr_eq(&it.dir, &directory.dir))
             };
-            // If the checkpoints have entries for missing logs, mark them for rewriting. Otherwise those entries could
-            // apply to a new log of the same name.
+            // If the checkpoints have entries for missing logs, mark the checkpoints for rewriting. Otherwise those
+            // entries could apply to a new log of the same name.
             if !checkpoints.all().all(is_here) {
                 self.mark_checkpoints_stale(&directory.dir);
             }

@@ -61,8 +61,8 @@ struct LockedDir {
 }
 
 impl LogManager {
-    /// Locks the log directories and checks their `meta.properties`. A new directory is formatted like the others; a
-    /// failed one is offline from the start. Call [`LogManager::load`] next.
+    /// Locks the log directories and checks their `meta.properties`. Formats a new directory with the cluster id of the
+    /// others. A directory with an I/O error is offline from the start. Call [`LogManager::load`] next.
     pub fn open(config: LogManagerConfig, now: Timestamp) -> Result<Self, LogManagerError> {
         let mut locked: Vec<Result<LockedDir, (PathBuf, io::Error)>> = Vec::new();
         for path in &config.log_dirs {

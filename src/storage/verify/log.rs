@@ -113,7 +113,7 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
     Ok(problems)
 }
 
-/// Checks a file that belongs to no segment.
+/// Checks a leader epoch checkpoint, a producer snapshot or a metadata snapshot. Ignores other files.
 fn other(entry: &DirEntryInfo, end: Offset) -> io::Result<Option<Problem>> {
     let path = &entry.path;
     if entry.name == "leader-epoch-checkpoint" {

@@ -13,7 +13,7 @@ use crate::Kind;
 
 /// The maximum size of a decompressed payload, as a multiple of `telemetry.max.bytes`.
 const MAX_EXPANSION: usize = 10;
-/// The maximum total size of the label names and values of a data point. Data points with more are dropped.
+/// The maximum total size of a data point's label names and values. Data points that exceed it are dropped.
 const MAX_LABEL_BYTES: usize = 600;
 /// The maximum number of labels per data point. Data points with more are dropped.
 const MAX_LABELS: usize = 16;
@@ -116,7 +116,8 @@ fn read_point(point: &[u8]) -> Option<Option<(Labels, f64)>> {
         }
         Some(())
     })?;
-    // Drop labels that the broker adds itself, and unnamed labels, which would make the whole scrape fail.
+    // Drop unnamed labels and those that the broker adds itself: an empty or duplicate label name would make the whole
+    // Prometheus scrape fail.
     labels.retain(|(name, _)| !["", "client_id", "client_instance_id"].contains(&name.as_str()));
     labels.sort();
     labels.dedup_by(|a, b| a.0 == b.0);

@@ -47,7 +47,7 @@ fn point(value: f64, attributes: &[&str]) -> Vec<u8> {
 fn metrics() -> Vec<u8> {
     let name = field(1, b"org.apache.kafka.producer.request.latency.avg");
     let latency = [name, field(5, &field(1, &point(2.5, &["node.id", ""])))].concat();
-    // A monotonic sum with delta temporality.
+    // Build an OTLP `Sum`. The four trailing bytes set delta temporality (field 2) and `is_monotonic` (field 3).
     let sum = [field(1, &point(10.0, &["node.id"])), vec![2 << 3, 1, 3 << 3, 1]].concat();
     let errors = [field(1, b"process.open.fds"), field(7, &sum)].concat();
     payload(&[field(2, &latency), field(2, &errors)].concat())

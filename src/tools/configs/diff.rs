@@ -109,7 +109,7 @@ fn value(config: &DescribeConfigsResourceResult) -> Option<String> {
     config.value.as_ref().map(|value| value.to_string())
 }
 
-/// Returns the default of a key. Falls back to the built-in default, because the response omits defaults that derive
+/// Returns the default of a key. Falls back to the built-in default, because DescribeConfigs omits defaults that derive
 /// from a broker key with a different unit.
 fn default(kind: ResourceType, config: &DescribeConfigsResourceResult) -> Option<String> {
     if let Some(synonym) = config.synonyms.iter().find(|synonym| synonym.source == DEFAULT_CONFIG) {

@@ -35,7 +35,7 @@ pub struct Fetcher {
     is_read_committed: bool,
     /// The fetch size per partition, in bytes.
     max_partition_bytes: i32,
-    /// The partitions that have not reached their end.
+    /// The partitions that have not been read to their end offset yet.
     partitions: BTreeMap<TopicPartition, Partition>,
     /// The leader of each partition; -1 if it has none.
     leaders: BTreeMap<TopicPartition, i32>,
@@ -117,7 +117,7 @@ impl Fetcher {
         &mut self.cluster
     }
 
-    /// Returns the offset of the next record of each partition, after those that [`Fetcher::next`] has visited.
+    /// Returns, for each partition, the offset of the first record that [`Fetcher::next`] has not visited yet.
     pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
         self.partitions.iter().map(|(key, partition)| (key.clone(), partition.next_offset)).collect()
     }
@@ -168,7 +168,7 @@ impl Fetcher {
         Ok(if self.partitions.is_empty() { Progress::Ended } else { Progress::Continues })
     }
 
-    /// Sends the next request to all leaders that are idle.
+    /// Sends a fetch to each leader that has none in flight.
     async fn send(&mut self) -> Result<(), ToolError> {
         if self.is_stale
             && let Err(error) = self.find_leaders().await
@@ -295,7 +295,8 @@ impl Fetcher {
                     Err(error) => return Err(damaged(&key, error)),
                 }
             }
-            // Skip to the end after an empty response: compaction may have removed the remaining records.
+            // If the response is empty although the log is readable up to the end offset, skip to the end: compaction
+            // may have removed the remaining records.
             let visible = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
             if is_empty && partition.end_offset.is_some_and(|end| end <= visible) {
                 partition.next_offset = visible;

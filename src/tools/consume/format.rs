@@ -124,7 +124,7 @@ impl Format {
         let parts = match self {
             Self::Text(parts) => parts,
             Self::Json => {
-                // Serialization cannot fail: all map keys are strings.
+                // Ignore the error case: serialization cannot fail, because all map keys are strings.
                 out.extend(serde_json::to_vec(&json(&record)).unwrap_or_default());
                 return out.push(b'\n');
             }

@@ -37,7 +37,8 @@ pub struct GroupConsumer {
     /// The start position for partitions without a committed offset.
     from: Position,
     is_read_committed: bool,
-    /// The `Assignment::term` of the last assignment. The term increases whenever the coordinator removes the member.
+    /// A counter that increases whenever the coordinator removes this member from the group. Copied from the last
+    /// assignment (`Assignment::term`).
     term: u32,
     /// The offset of the next record to print, for each partition that this member owns.
     positions: BTreeMap<TopicPartition, i64>,

@@ -84,7 +84,7 @@ pub struct FoundHeader {
 /// Searches a topic backwards, in offset windows that double in size, until enough records match.
 ///
 /// # Errors
-/// The topic does not exist, a partition has no leader, or the client may not read it.
+/// The topic does not exist, a partition has no leader, or the client is not authorized to read the topic.
 pub async fn search(mut cluster: Cluster, search: &Search) -> Result<SearchResult, ToolError> {
     let selected = leaders::select(&mut cluster, std::slice::from_ref(&search.partitions)).await?;
     let starts = Position::Earliest.resolve(&mut cluster, &selected, false).await?;

@@ -81,7 +81,7 @@ pub async fn first_unread_timestamps(
         }
     };
     let _ = host::task::timeout(timeout, read).await;
-    // Omit partitions whose record has no timestamp (-1).
+    // Omit partitions whose first unread record has no timestamp (-1).
     timestamps.retain(|_, timestamp| *timestamp >= 0);
     timestamps
 }

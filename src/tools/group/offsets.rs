@@ -102,7 +102,7 @@ pub async fn commit(
         let first = response.topics.first().and_then(|topic| topic.partitions.first());
         let code = first.map_or(0, |partition| partition.error_code);
         // An unknown topic is normally retried, since it may be new. But a member has already read from the topic, so
-        // the topic must have been deleted: do not retry.
+        // the topic must have been deleted. Return 0 to keep `call_coordinator` from retrying.
         if is_member && code == ErrorCode::UnknownTopicOrPartition.code() { 0 } else { code }
     };
     let (id, epoch) = member.unwrap_or((StrBytes::default(), -1));

@@ -72,6 +72,6 @@ pub fn verify(dir: &Path) -> Result<Report, ToolError> {
 /// Returns true if a broker holds the lock on `dir` or on its parent.
 fn is_in_use(dir: &Path) -> bool {
     let lock = |dir: &Path| File::open_rw(dir.join(LOCK_FILE)).and_then(|file| file.try_lock_exclusive());
-    // An error (no lock file, or a read-only file system) is taken to mean that no broker is running.
+    // On an error (no lock file, or a read-only file system), assume that no broker is running.
     [Some(dir), dir.parent()].into_iter().flatten().any(|dir| lock(dir).is_ok_and(|is_free| !is_free))
 }

@@ -61,7 +61,8 @@ pub fn relocate(
             let name = partition.name();
             return Err(format!("{name} needs {count} brokers for its replicas, but there are {usable}"));
         }
-        // Remove excess replicas: first on drained brokers, then on brokers that are down, the preferred leader last.
+        // Remove excess replicas: first those on drained brokers, then those on brokers that are down. After that,
+        // remove from the end of the list, so that the preferred leader stays.
         while to.len() > count {
             let excess = to.iter().rposition(|id| drained.contains(id));
             let excess = excess.or_else(|| to.iter().rposition(|id| !brokers.contains_key(id)));

@@ -12,8 +12,8 @@ use super::partitioner::partition_for_key;
 /// The maximum size of a record excluding key, value and headers, in bytes.
 const RECORD_OVERHEAD: usize = 32;
 
-/// The batches of all partitions. Call [`Accumulator::append`] for each record, [`Accumulator::take`] when the leader of a
-/// partition is idle, and [`Accumulator::put_back`] if the batch must be sent again.
+/// The batches of all partitions. Call [`Accumulator::append`] for each record, [`Accumulator::take`] when no request
+/// to a partition's leader is in flight, and [`Accumulator::put_back`] if the batch must be sent again.
 #[derive(Debug)]
 pub struct Accumulator {
     settings: BatchSettings,
@@ -152,7 +152,7 @@ impl Partition {
         if let Some(open) = self.open.take() {
             let count = open.count();
             self.ready.push_back(ReadyBatch { bytes: open.build()?, records: count.unsigned_abs().into() });
-            // Sequence numbers wrap from 2^31-1 to 0.
+            // Clear the sign bit, so that sequence numbers wrap from 2^31-1 to 0.
             self.next_sequence = self.next_sequence.wrapping_add(count) & i32::MAX;
         }
         Ok(())

@@ -20,7 +20,7 @@ use crate::cluster::{self, Cluster, RETRY_INTERVAL, TIMEOUT_MS};
 use crate::error::{self, ToolError};
 use crate::protocol::topic_name;
 
-/// Reading pauses while more than this many bytes are buffered.
+/// No more input is read while at least this many bytes are buffered.
 const MAX_BUFFERED: usize = 64 << 20;
 /// No more batches are added to a request once it exceeds this size.
 const MAX_REQUEST: usize = 8 << 20;
@@ -45,7 +45,7 @@ pub struct Sender {
     /// The partitions with a batch in flight, perhaps to a former leader.
     in_flight: BTreeSet<i32>,
     tasks: JoinSet<Event>,
-    /// The start of the current run of failed sends.
+    /// The time of the first failure since a batch was last acknowledged.
     failing_since: Option<Instant>,
     is_retry_scheduled: bool,
     written: BTreeMap<i32, ProducedPartition>,

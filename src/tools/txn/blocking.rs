@@ -85,7 +85,8 @@ pub async fn blocking(
     let ends = leaders::at(&selected, LATEST);
     let stable = leaders::list_offsets(cluster, &ends, true).await?;
     let high_watermarks = leaders::list_offsets(cluster, &ends, false).await?;
-    // Skip leaderless partitions: they report neither a last stable offset nor a high watermark.
+    // Keep the partitions whose last stable offset is below the high watermark. Skip leaderless ones, which report
+    // neither offset.
     let behind = stable.into_iter().filter_map(|(partition, offset)| {
         let high_watermark = *high_watermarks.get(&partition)?.as_ref().ok()?;
         (offset.ok()? < high_watermark).then_some((partition, high_watermark))

@@ -141,7 +141,8 @@ async fn read(
 }
 
 /// Returns transactional ids by producer id and partition. Includes only partitions that the coordinator lists in an
-/// open transaction of that producer. Coordinators silently omit the ids that the client may not describe.
+/// open transaction of that producer. Coordinators silently omit the transactional ids that the client may not
+/// describe.
 ///
 /// # Errors
 /// A coordinator cannot be reached, or has not loaded its transactions yet.

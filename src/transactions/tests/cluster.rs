@@ -86,7 +86,7 @@ struct Partition {
 struct World {
     shard: Shard<Transactions>,
     log: Vec<Record>,
-    /// The number of committed records in the log.
+    /// The high watermark of the coordinator's log: the number of records that survive a failover.
     committed: usize,
     /// The senders of the requests in flight at the current coordinator.
     requests: BTreeMap<Token, From>,
@@ -207,7 +207,7 @@ impl World {
         }
     }
 
-    /// Elects another coordinator, which loads the committed records. Uncommitted records are lost.
+    /// Elects another coordinator, which loads the log up to the high watermark. Later records are lost.
     fn fail_over(&mut self) {
         self.log.truncate(self.committed);
         let mut state = State::default();
@@ -385,7 +385,7 @@ impl World {
 
     fn check(&self) {
         for (id, transaction) in self.shard.latest().iter() {
-            assert!(!transaction.state.is_open(), "{id} is {:?}", transaction.state);
+            assert!(!transaction.state.is_open(), "the transaction of {id} should have ended: {:?}", transaction.state);
         }
         for (txn, known) in self.transactions.iter().enumerate() {
             let outcomes: Vec<_> = self
@@ -401,7 +401,7 @@ impl World {
                 assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} should have each record once");
             }
             if known.is_acknowledged {
-                assert!(outcomes.iter().all(|it| Some(*it) == known.requested), "transaction {txn}: {known:?}");
+                assert!(outcomes.iter().all(|it| Some(*it) == known.requested), "{txn} should end as in {known:?}");
                 assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} should have each record once");
             }
         }

@@ -6,7 +6,8 @@ use model::{ErrorCode, ProducerIdAndEpoch};
 use super::kit::*;
 use crate::*;
 
-/// Sends the request `last` to `first`, and returns a new coordinator that has loaded the still uncommitted record.
+/// Sends the request `last` to the coordinator `first`. Returns a successor that has loaded the request's record, which
+/// is not fully replicated yet.
 fn take_over(mut first: Coordinator, last: Request) -> Shard<Transactions> {
     let high_watermark = first.shard.next_offset();
     let append = first.shard.on_event(first.now, Event::Request { to: Token(1), request: last }).append.unwrap();
@@ -27,8 +28,8 @@ fn a_partition_belongs_to_a_transaction_once_its_record_is_committed() {
     let (first, producer) = start();
     let request = partitions(producer, 0);
     let mut next = take_over(first, Request::AddPartitions(request.clone()));
-    // The producer's retry and a partition leader's verification must both wait for the record to be committed. If it
-    // were lost after a response, the partition would hold data of the transaction, but never get a marker.
+    // The producer's retry and a partition leader's verification must both wait for the record to be replicated. If the
+    // record were lost after a response, the partition would hold data of the transaction, but never get a marker.
     for request in [Request::AddPartitions(request.clone()), Request::VerifyPartitions(request)] {
         let output = next.on_event(Timestamp(2000), Event::Request { to: Token(2), request });
         assert!(output.append.is_none() && output.effects.is_empty(), "{:?}", output.effects);

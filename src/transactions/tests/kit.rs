@@ -1,4 +1,4 @@
-//! A coordinator whose records are committed at once, and whose effects are carried out by the test.
+//! A coordinator whose records count as replicated at once, and whose effects are carried out by the test.
 
 use machine::Shard;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicPartition};
@@ -49,7 +49,7 @@ impl Coordinator {
 
     pub(super) fn send(&mut self, request: Request) -> Response {
         let mut responses = self.event(Event::Request { to: Token(0), request });
-        assert_eq!(responses.len(), 1, "{responses:?}");
+        assert_eq!(responses.len(), 1, "a request should get exactly one response: {responses:?}");
         responses.remove(0)
     }
 
@@ -57,14 +57,14 @@ impl Coordinator {
         let request = InitProducerId { id: ID.into(), timeout_ms: TIMEOUT_MS, expected };
         match self.send(Request::InitProducerId(request)) {
             Response::InitProducerId(result) => result,
-            other => panic!("{other:?}"),
+            other => panic!("unexpected response: {other:?}"),
         }
     }
 
     pub(super) fn add(&mut self, producer: ProducerIdAndEpoch, partition: i32) -> ErrorCode {
         match self.send(Request::AddPartitions(partitions(producer, partition))) {
             Response::AddPartitions(error) => error,
-            other => panic!("{other:?}"),
+            other => panic!("unexpected response: {other:?}"),
         }
     }
 
@@ -76,7 +76,7 @@ impl Coordinator {
     ) -> Result<ProducerIdAndEpoch, ErrorCode> {
         match self.send(Request::EndTxn(EndTxn { id: ID.into(), producer, commit, version })) {
             Response::EndTxn(result) => result,
-            other => panic!("{other:?}"),
+            other => panic!("unexpected response: {other:?}"),
         }
     }
 

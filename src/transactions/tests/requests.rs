@@ -9,7 +9,7 @@ use crate::TransactionState::*;
 use crate::TransactionVersion::{V0, V2};
 use crate::*;
 
-/// Returns a coordinator whose transaction is in `state`, and the producer id and epoch that it expects next.
+/// Returns a coordinator whose transaction is in `state`, and the producer id and epoch for the next request.
 fn in_state(state: TransactionState, version: TransactionVersion) -> (Coordinator, ProducerIdAndEpoch) {
     let mut coordinator = Coordinator::new(Settings { version, ..Settings::default() });
     let first = coordinator.init(None).unwrap();

@@ -118,7 +118,7 @@ mod tests {
         assert!(PeerVersions::decode(frame.clone(), 7).is_ok());
         assert!(matches!(PeerVersions::decode(frame.clone(), 8), Err(InvalidResponse::Correlation { .. })));
         for cut in 0..frame.len() {
-            assert!(PeerVersions::decode(frame.slice(..cut), 7).is_err(), "{cut} bytes");
+            assert!(PeerVersions::decode(frame.slice(..cut), 7).is_err(), "a frame cut to {cut} bytes should fail");
         }
         let rejected = Bytes::from_static(&[0, 0, 0, 7, 0, 35, 0, 0, 0, 0]);
         assert!(matches!(PeerVersions::decode(rejected, 7), Err(InvalidResponse::Content(_))));

@@ -1,5 +1,6 @@
-//! Replaces invalid UTF-8 in a request's strings, as Java does: each malformed sequence becomes U+FFFD. The codec
-//! rejects such strings, but clients do send them (a bitmap as offset commit metadata, or names in another encoding).
+//! Replaces invalid UTF-8 in a request's strings, as Java does: each malformed sequence becomes U+FFFD. The decoder
+//! (kafka-protocol) rejects such strings, but clients do send them (a bitmap as offset commit metadata, or names in
+//! another encoding).
 
 use crate::text;
 

@@ -4,7 +4,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{DecodeError, EncodeError, Encoding, Field, Tags, Value, read_varint, write_varint};
 
-/// Encodes `value` at its position, unless it is a tagged field in this version.
+/// Encodes `value` at its position, unless it is a tagged field in this version. A field that this version lacks is
+/// skipped if it is ignorable or has its default value; otherwise encoding fails.
 pub fn write<T: Value>(
     field: &Field,
     value: &T,
@@ -22,8 +23,8 @@ pub fn write<T: Value>(
     }
 }
 
-/// Encodes the tagged fields at the end of a structure, in the order of their tags. They are written straight to the
-/// output and sorted afterwards if necessary, since most structures have at most one.
+/// Encodes the tagged fields at the end of a structure, in the order of their tags. Most structures have at most one
+/// tagged field, so the fields are written straight to the output, and sorted afterwards only if necessary.
 pub struct TagsWriter<'a> {
     out: &'a mut BytesMut,
     encoding: Encoding,

@@ -1,4 +1,4 @@
-//! Encodes and decodes each type, in flexible and in older versions (KIP-482).
+//! Encodes and decodes each field type, in flexible and in non-flexible versions (KIP-482).
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

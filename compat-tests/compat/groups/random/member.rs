@@ -87,8 +87,9 @@ impl<'a> Member<'a> {
         self.leave()
     }
 
-    /// Sends JoinGroup and closes the connection before the response. The member then joins with a new id: of two
-    /// concurrent requests with the same member id, Apache Kafka responds only to the last one.
+    /// Sends JoinGroup and closes the connection before the response. The member then forgets its id, so that its next
+    /// JoinGroup cannot race with this one: if two requests with the same member id are pending, Apache Kafka responds
+    /// only to the one that arrived last.
     fn disconnect_while_joining(&mut self) -> Result<()> {
         let request = self.join_request();
         let mut connection = Connection::open(self.address)?;
@@ -198,13 +199,13 @@ impl<'a> Member<'a> {
     fn fail_at_random(&mut self) -> Result<bool> {
         match self.rng.below(60) {
             0 => self.leave()?,
-            // Sends nothing more with this member id, and continues as a new member.
+            // Abandon the member id without leaving the group, and continue as a new member.
             1 => self.forget(),
-            // Closes the connection, and continues with the same member id.
+            // Close the connection, and continue with the same member id.
             2 => self.connection = None,
-            // Rejoins although nothing has changed.
+            // Rejoin although nothing has changed.
             3 => return Ok(true),
-            // Stops until the session has expired, and then continues as if nothing had happened.
+            // Pause until the session has expired, and then continue as if nothing had happened.
             4 => crate::pause::until(Stopwatch::start(), PAUSE),
             _ => return Ok(false),
         }

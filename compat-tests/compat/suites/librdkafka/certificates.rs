@@ -1,6 +1,6 @@
 //! librdkafka's test 0097, in which clients use trusted and untrusted certificates in all formats. It needs a listener
-//! that requires a client certificate. With TLS 1.3 it fails against Apache Kafka too, because the alert that rejects a
-//! certificate arrives after the handshake.
+//! that requires a client certificate. The listener is limited to TLS 1.2: with TLS 1.3 the test fails even against
+//! Apache Kafka, because the alert that rejects a certificate arrives after the handshake.
 
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;

@@ -80,8 +80,8 @@ fn with_tokens(layout: Layout) -> Layout {
         .with_listener("USERS", "SASL_PLAINTEXT", 0)
         .with("sasl.enabled.mechanisms", "OAUTHBEARER")
         .with("listener.name.users.oauthbearer.sasl.jaas.config", &module)
-        // The tests use tokens that live for half of this time. Keep it long, because brokers permit only one
-        // re-authentication per second.
+        // The tests use tokens that live for half of `connections.max.reauth.ms`. Keep the value high, because brokers
+        // permit only one re-authentication per second.
         .with("connections.max.reauth.ms", "20000")
 }
 
@@ -113,5 +113,5 @@ fn run_parts(
         ensure!(output.status.success() && passed == calls, "{test} {functions} {passed} of {calls} passed\n{log}");
     }
     cluster.end(true)?;
-    Ok(format!("{} subtests", parts.iter().map(|(.., calls)| calls).sum::<usize>()))
+    Ok(format!("{} subtests passed", parts.iter().map(|(.., calls)| calls).sum::<usize>()))
 }

@@ -72,7 +72,7 @@ impl<'a> Client<'a> {
                 Ok(response) => anyhow::anyhow!("error {}", code(&response)),
                 Err(error) => error,
             };
-            // Only CONCURRENT_TRANSACTIONS is retried on the same connection.
+            // The receiver may have moved, so look it up again, unless the error is CONCURRENT_TRANSACTIONS (51).
             if !why.to_string().ends_with("error 51") {
                 self.connections.remove(&to);
                 self.metadata_client.skip_node();

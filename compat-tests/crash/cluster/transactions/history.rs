@@ -76,8 +76,8 @@ pub struct History {
 }
 
 impl History {
-    /// Returns all faults: lost, duplicated and reordered records, visible aborted ones, torn transactions, committed
-    /// offsets that do not match the output, and transactions that do not end.
+    /// Returns all faults: lost, duplicated and reordered records, visible aborted records, torn (partly visible)
+    /// transactions, committed offsets that do not match the output, and transactions that do not end.
     pub fn faults(&self) -> Vec<String> {
         let mut faults = Vec::new();
         for view in &self.views {
@@ -109,7 +109,7 @@ impl History {
         }
     }
 
-    /// Verifies which transactions a consumer has read.
+    /// Verifies that what a consumer has read matches the outcomes of the transactions and the committed offsets.
     fn check_transactions(&self, consumer: &str, faults: &mut Vec<String>) {
         let mut found: BTreeMap<(bool, usize, u64), BTreeMap<i32, u64>> = BTreeMap::new();
         for view in self.views.iter().filter(|view| view.consumer == consumer) {

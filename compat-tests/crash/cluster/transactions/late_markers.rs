@@ -85,7 +85,8 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_k
             pause::short();
         }
     }
-    // The partition leader stays down until the coordinator is dead, so only the successor can write the marker.
+    // Commit, then kill the coordinator before the partition leader comes back, so that only the successor can write
+    // the marker.
     let reply = client.call(Receiver::TransactionCoordinator, versions.end, &instance.end(true), |it| it.error_code)?;
     nodes.kill(COORDINATOR)?;
     ensure!(reply.code == 0, "EndTxn returned error {}", reply.code);
@@ -110,7 +111,7 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_k
     nodes.spawn(COORDINATOR)
 }
 
-/// Waits until the first node coordinates all transactions again, and the second could take over.
+/// Waits until `COORDINATOR` coordinates all transactions again, and `SUCCESSOR` is in sync and could take over.
 fn wait_for_coordinator(nodes: &Nodes) -> Result<()> {
     use crate::crash::cluster::state;
     use kafka_protocol::messages::ElectLeadersRequest;

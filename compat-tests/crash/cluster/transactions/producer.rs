@@ -63,7 +63,8 @@ impl<'a> Producer<'a> {
         Self { number, client, versions, consumes: number % 3 < 2, rng, commits, transactions: Vec::new() }
     }
 
-    /// Writes transactions until no more are wanted. Leaves the last one open, so that it has to time out.
+    /// Writes transactions until the test run needs no more records. Leaves the last transaction open, so that it has
+    /// to time out.
     ///
     /// # Errors
     /// An unexpected error code, or a request that never succeeds.
@@ -126,8 +127,8 @@ impl<'a> Producer<'a> {
                 Ok(true)
             }
             code if FENCED.contains(&code) => {
-                // The outcome of a retried commit is unknown: either the transaction timed out, or an earlier attempt
-                // succeeded and its response was lost.
+                // If a retried commit is fenced, record its outcome as unknown: either the transaction timed out, or an
+                // earlier attempt succeeded and its response was lost.
                 if commit && reply.is_retry {
                     self.set_outcome(Outcome::Unknown);
                 }
@@ -151,7 +152,7 @@ impl<'a> Producer<'a> {
             number,
             records: records.clone(),
             consumed: to,
-            // The transaction counts as aborted until it is committed.
+            // Record the transaction as aborted for now: `transaction` updates the outcome after a commit.
             outcome: Outcome::Aborted,
         });
         let coordinator = Receiver::TransactionCoordinator;

@@ -23,8 +23,8 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 pub(super) struct VerifiedPartitions(BTreeMap<(usize, usize), Result<TransactionCheck, ProduceError>>);
 
 impl VerifiedPartitions {
-    /// Removes and returns the verification result of a partition. Without one, transactional records are accepted only
-    /// if their transaction is already open on the partition.
+    /// Removes and returns the verification result of a partition. If there is no result, transactional records are
+    /// accepted only if their transaction is already open on the partition.
     pub(super) fn take(&mut self, at: (usize, usize)) -> Result<TransactionCheck, ProduceError> {
         self.0.remove(&at).unwrap_or(Ok(TransactionCheck::Ongoing))
     }

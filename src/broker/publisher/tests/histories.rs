@@ -205,7 +205,8 @@ async fn skipping_images_leads_to_the_same_state_as_applying_all() {
             ..RegisterBrokerRecord::default()
         });
     }
-    // Start above any offset of the nodes' own controllers, so that the publishers ignore the real images.
+    // Start at a metadata offset that the nodes' own controllers never reach, so that the nodes ignore those
+    // controllers' images as outdated.
     let mut offset = 1_000_000;
     for round in 0..ROUNDS {
         if round % 4 == 0

@@ -123,13 +123,13 @@ async fn members_share_the_partitions_and_each_record_is_printed_once() {
     test.wait_for_shares(&[4]).await;
     test.produce(0..100);
     assert_eq!(printed(&[&first], 100).await, values(0..100));
-    // The first member commits before it revokes partitions, so the second one does not print the same records.
+    // Add a second member. It must not print any record again: the first one commits before it gives up partitions.
     let mut second = test.join("second", "");
     test.wait_for_shares(&[2, 2]).await;
     test.produce(100..200);
     assert_eq!(printed(&[&first, &second], 200).await, values(0..200));
     assert_eq!(second.printed().len(), 50);
-    // One member leaves, and the other takes over at once.
+    // Interrupt the second member. It leaves the group, and the first one takes over its partitions.
     assert_eq!(second.end(Signal::INT), Some(0));
     test.wait_for_shares(&[4]).await;
     test.produce(200..300);

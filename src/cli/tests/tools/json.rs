@@ -16,7 +16,8 @@ use tools::queries::{Cluster, Options};
 
 use super::start;
 
-/// The login of the node, a super user. The commands use it too, because delegation tokens require authentication.
+/// The JAAS login of the node, which is a super user. The commands use the same login, because delegation tokens
+/// require authentication.
 const LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\"";
 
 /// Commands that succeed, at least in part.

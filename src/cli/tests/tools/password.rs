@@ -64,7 +64,7 @@ async fn a_password_is_typed_twice_and_not_shown() {
     assert!(process.wait().unwrap().success());
     assert!(!terminal.shown.contains("secret") && terminal.shows_input(), "{:?}", terminal.shown);
 
-    // Echo is restored after Ctrl-C.
+    // Interrupt the prompt, as Ctrl-C does, and check that echo is restored.
     let mut process = terminal.run(&["user", "set", "bob", "-b", &address]);
     terminal.wait_for("New password for bob: ").await;
     assert!(!terminal.shows_input());

@@ -85,7 +85,7 @@ impl Model {
             holders.extend(up_to_date);
         }
         if is_cancel && !new.isr.iter().any(|id| old.isr.contains(id)) {
-            *holders = new.isr.iter().copied().collect(); // The administrator accepted the loss by cancelling.
+            *holders = new.isr.iter().copied().collect(); // Cancelling the reassignment accepts the data loss.
         }
         if new.leader == NodeId::NONE || new.leader == old.leader {
             return;

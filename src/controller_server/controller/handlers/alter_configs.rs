@@ -99,7 +99,8 @@ impl ControllerNode {
         let mut seen = BTreeSet::new();
         let twice: BTreeSet<ConfigResource> =
             resources.iter().map(|(resource, _)| resource).filter(|it| !seen.insert(*it)).cloned().collect();
-        // The authorization error of each resource, if any, in the order of the request.
+        // Record each resource's authorization error, if any, so that these errors and the controller's results can be
+        // merged in the order of the request.
         let mut errors = Vec::with_capacity(resources.len());
         let resources = resources.into_iter().filter(|(resource, _)| {
             // Skip authorization for duplicate resources: the controller rejects them as duplicates.

@@ -71,8 +71,8 @@ impl Handle<DeleteTopicsRequest> for ControllerNode {
 }
 
 impl ControllerNode {
-    /// Returns the topics to pass to the controller, and errors for the rest. An error includes the topic's name only
-    /// if the client may describe the topic, or sent the name itself.
+    /// Checks the client's ACLs. Returns the topics to pass to the controller, and errors for the rest. An error
+    /// includes the topic's name only if the client may describe the topic, or sent the name itself.
     ///
     /// Unknown topics are rejected here: the controller also sees topics whose creation is not committed yet, and would
     /// delete them without an ACL check.

@@ -13,7 +13,7 @@ use wire::{Context, Handle, HandlerResponse};
 
 use crate::controller::ControllerNode;
 
-/// Topic of the metadata log, the only one with a raft quorum.
+/// The topic name of the metadata log. No other topic has a Raft quorum.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 const DENIED: &str = "Cluster authorization failed.";
 const NO_TOPIC: &str = "This server does not host this topic-partition.";

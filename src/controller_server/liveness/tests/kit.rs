@@ -204,7 +204,7 @@ impl FakeBroker {
     }
 
     pub async fn until_seen(&mut self, condition: impl FnMut(&Observed) -> bool) -> Observed {
-        *timeout(TEST_TIMEOUT, self.observed.wait_for(condition)).await.expect("the condition should be met").unwrap()
+        *timeout(TEST_TIMEOUT, self.observed.wait_for(condition)).await.expect("the counters should match").unwrap()
     }
 
     /// Closes the listener and all connections, as SIGKILL does.

@@ -18,7 +18,7 @@ use super::{GroupAssignment, GroupSpec};
 use balancer::Balancer;
 
 /// The maximum number of rounds over all topics while balancing. With overlapping subscriptions, each round roughly
-/// halves the imbalance, so this is enough.
+/// halves the imbalance, so 16 rounds are enough.
 const MAX_ROUNDS: usize = 16;
 
 /// The working state of one assignor run. Members are numbered in the order of their ids.

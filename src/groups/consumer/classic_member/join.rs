@@ -116,7 +116,7 @@ impl Groups {
             self.downgrade(now, draft, classic_group, !classic, out);
             return Ok(joined);
         }
-        // Regular expressions are not refreshed here, but on a later ConsumerGroupHeartbeat.
+        // Finish without refreshing the group's regex subscriptions: a later ConsumerGroupHeartbeat refreshes them.
         let id = draft.id.clone();
         self.close_draft(now, draft, out)?;
         self.timers.cancel(&id, Timer::Rejoin(updated.id.clone()));

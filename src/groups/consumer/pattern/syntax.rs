@@ -107,7 +107,7 @@ impl<'a> Parser<'a> {
                 after_repeat = true;
                 continue;
             }
-            // As in RE2/J: no repetition operator may follow a literal brace.
+            // Count a literal `{` as a repetition, so that a repetition operator after it is rejected, as in RE2/J.
             after_repeat = c == '{';
             match c {
                 '{' => self.literal(c)?,
@@ -197,7 +197,7 @@ impl<'a> Parser<'a> {
     /// Parses a repeat count after `{`, such as `2}` or `2,3}`. Returns the minimum and the maximum (if bounded), or
     /// `None` if the brace is literal text.
     fn count(&mut self) -> ParseResult<Option<(u32, Option<u32>)>> {
-        // A number with leading zeros is not a repeat count.
+        // Do not accept leading zeros: `{01}` is literal text, not a repeat count.
         let is_number = |text: &str| {
             text.bytes().all(|byte| byte.is_ascii_digit())
                 && !text.is_empty()

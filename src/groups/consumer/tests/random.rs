@@ -164,7 +164,7 @@ impl Members {
         }
         for (regex, count) in group.regex_subscribers() {
             let members = group.members().filter(|it| it.regex.as_ref() == Some(regex)).count();
-            assert_eq!(members, *count, "{regex}");
+            assert_eq!(members, *count, "the subscriber count of {regex} should match the members");
         }
         for (regex, _) in group.resolved_regexes() {
             assert!(group.regex_subscribers().contains_key(regex), "{regex} should have a subscriber");

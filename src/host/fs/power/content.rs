@@ -72,7 +72,7 @@ impl Node {
         let versions: Vec<usize> = versions.collect();
         let mut file = vec![0; len];
         for version in 0..=self.since.len() {
-            // Bytes that a surviving truncation removed must not reappear.
+            // Limit the copied length, so that bytes removed by a surviving truncation do not reappear.
             let known = content.len().min(if version < truncated { shortest } else { len });
             for (page, _) in versions.iter().enumerate().filter(|(_, version_of_page)| **version_of_page == version) {
                 let (from, to) = (page * PAGE, ((page + 1) * PAGE).min(len).min(known));

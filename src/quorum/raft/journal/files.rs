@@ -1,6 +1,7 @@
-//! The journal's files: numbered in the order of their creation, each a sequence of chunks.
+//! The files of the journal, which stores the Raft entries. They are numbered in the order of their creation, and each
+//! is a sequence of chunks.
 //!
-//! A chunk starts with its length and checksum. It holds the entries of one append, and is synced before the next one
+//! A chunk starts with its length and checksum. It holds the entries of one append, and is synced before the next chunk
 //! is written, so a crash can only tear the last chunk of the last file. Truncation appends a chunk, too; nothing is
 //! overwritten. The directory is synced before the first chunk is written to a new file.
 
@@ -17,7 +18,7 @@ use crate::raft::{Entry, entry};
 const PREFIX: &str = "raft-entries-";
 /// Size of a chunk's header: length and checksum.
 const HEADER: usize = 8;
-/// Maximum size of a chunk; a longer one on disk is damaged. The limit is high because an entry cannot be split.
+/// Maximum size of a chunk's content. The limit is high because an entry cannot be split across chunks.
 const MAX_CHUNK: usize = 1 << 30;
 
 const APPENDED: u8 = 1;
@@ -40,7 +41,7 @@ pub(super) struct Files {
 struct JournalFile {
     path: PathBuf,
     len: u64,
-    /// The highest entry index in it, truncated or not.
+    /// The highest index of any entry in the file, including truncated entries.
     last: u64,
 }
 
@@ -228,7 +229,8 @@ fn whole_chunk(bytes: &[u8]) -> Option<(&[u8], usize)> {
 /// it computes the checksum only if the bytes look like the start of a chunk.
 fn begins_with_chunk(bytes: &[u8]) -> bool {
     let begins = match bytes.get(HEADER..).and_then(<[u8]>::split_first) {
-        // Skip the entry count (a varint), and check that the four high bytes of the first entry's term are zero.
+        // Skip the entry count (a varint). The first entry's Raft term follows as a u64. Real terms are small, so
+        // require its four high bytes to be zero.
         Some((&APPENDED, rest)) => {
             let count = rest.iter().take(5).position(|byte| byte & 0x80 == 0);
             count.and_then(|at| rest.get(at + 1..at + 5)).is_some_and(|high| high == [0; 4])

@@ -14,7 +14,7 @@ const JUMPS: u64 = 16;
 /// clients cannot choose keys that collide.
 pub(super) struct OffsetMap {
     secret: [u8; 16],
-    /// Both halves of the hash, and the offset plus one. An empty slot is all zeros.
+    /// Each slot holds the two halves of a key's 128-bit hash, and the offset plus one. An empty slot is all zeros.
     slots: Vec<[u64; 3]>,
     entries: u64,
     /// The maximum number of keys.
@@ -23,9 +23,9 @@ pub(super) struct OffsetMap {
 }
 
 impl OffsetMap {
-    /// Returns an empty table of at most `memory` bytes that can be filled up to `load_factor`. `keys` is the most keys
-    /// to expect; the table is no larger than they need. It has room for at least one key, so that every compaction
-    /// makes progress.
+    /// Returns an empty table of at most `memory` bytes that can be filled up to `load_factor`. `keys` is an upper
+    /// bound on the number of keys; no more memory is allocated than that many keys need. The table has room for at
+    /// least one key, so that every compaction makes progress.
     pub(super) fn new(memory: u64, load_factor: f64, keys: u64, secret: [u8; 16]) -> Self {
         let load_factor = if load_factor > 0.0 { load_factor.min(1.0) } else { 1.0 };
         let slots = (memory / ENTRY).max(1);

@@ -97,7 +97,8 @@ impl Output {
         Ok(())
     }
 
-    /// Syncs all segments and returns them. Each gets `modified`, the modification time of the last replaced segment.
+    /// Syncs all segments and returns them. Sets their modification time to `modified`, which is that of the last
+    /// segment that they replace.
     pub(super) fn finish(&mut self, modified: Timestamp) -> io::Result<Vec<Arc<Segment>>> {
         self.write()?;
         let all: Vec<_> = self.full.iter().chain([&self.current]).cloned().collect();

@@ -32,7 +32,7 @@ pub struct CleanableRange {
     pub clean_bytes: u64,
     /// Size of the dirty segments that can be compacted.
     pub cleanable_bytes: u64,
-    /// Some dirty records are older than `max.compaction.lag.ms`.
+    /// True if some dirty records are older than `max.compaction.lag.ms`.
     pub is_overdue: bool,
     /// The value of [`crate::log::Log::cleaning_generation`] for which the range is valid.
     pub(in crate::log) generation: u64,
@@ -77,7 +77,8 @@ impl LogState {
         }
         let limit = limit.max(first_dirty);
         let mut is_overdue = false;
-        // Records older than this are overdue. Skip the check unless the cutoff is positive.
+        // Records older than `latest` are overdue. With the default, unlimited maximum lag, `latest` is negative and no
+        // record can be overdue, so skip reading the timestamps.
         let latest = self.now.plus_ms(self.max_lag_ms.max(0).saturating_neg());
         if latest > Timestamp(0) {
             for at in dirty {

@@ -80,7 +80,7 @@ impl Transactions {
         Ok(if is_needed { Marker::Needed(None) } else { Marker::Obsolete })
     }
 
-    /// Activates the aborted transactions that start at or below `offset`.
+    /// Moves the aborted transactions that start at or below `offset` from `ahead` to `aborted`.
     fn advance(&mut self, offset: Offset) {
         while let Some(first) = self.ahead.first_entry()
             && first.key().0 <= offset

@@ -47,7 +47,7 @@ fn small_segments_are_merged_and_offsets_are_kept() {
     assert_eq!(table(&log), before);
     let after = read_contents(&log, Offset(0), 1 << 20);
     assert!(after.len() == 10 && after.iter().all(|record| all.contains(record)), "{after:?}");
-    // Reads from any offset find the next record.
+    // Read from every offset: if its record was removed, the read should start at the next remaining one.
     for from in 0..=log.end_offset().0 {
         for max in [1, 200, 1 << 20] {
             let expected: Vec<_> = after.iter().filter(|(offset, _)| *offset >= from).cloned().collect();
@@ -174,7 +174,8 @@ fn markers_are_removed_after_their_transactions() {
     end(&log, 2, true);
     log.roll(NOW).unwrap();
     compact(&log, NOW);
-    // The empty batches were removed in this round, so their markers become obsolete in the next one.
+    // The empty batches at offsets 0 and 2 are gone now. Their markers become obsolete in the next compaction, and are
+    // removed `delete.retention.ms` (1000 ms) later.
     let text = "1:marker 3:marker 4:b=2 5:empty 6:marker 7:c=2 8:marker";
     assert_eq!((one_line(&log).as_str(), aborted(&log)), (text, 1));
     for (after_ms, text, txns) in [

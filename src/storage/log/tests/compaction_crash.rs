@@ -204,7 +204,8 @@ fn a_second_crash_during_recovery_loses_nothing() {
     put(format!("{base:020}.log.swap"), last.bytes());
     let is_swap = |name: &str| name.ends_with(".swap");
     survives(dir.path(), &log, &expected, "one of two segments is complete");
-    // Simulate a crash after each file that recovery removes. It removes the `.swap` files first.
+    // Simulate a crash after each file that recovery removes. Recovery removes the `.swap` files first, so sort them to
+    // the front.
     let mut left = left_over(dir.path());
     left.sort_by_key(|name| !is_swap(name));
     for name in left {

@@ -96,7 +96,7 @@ pub(super) fn read_contents(log: &Log, mut from: Offset, max: usize) -> Vec<(i64
             }
             from = batch.next_offset();
         }
-        assert!(from <= slice.next_offset, "{from} {slice:?}");
+        assert!(from <= slice.next_offset, "the next offset should be at least {from}: {slice:?}");
         from = slice.next_offset;
     }
 }

@@ -10,7 +10,7 @@ use crate::log::{Log, LogAppendInfo, LogConfig, OpenOptions};
 pub(super) const NOW: Timestamp = Timestamp(1_700_000_000_000);
 pub(super) const EPOCH: LeaderEpoch = LeaderEpoch(0);
 
-/// Small segments and many index entries, so that a few records cover every case.
+/// Returns a configuration with small segments and many index entries, so that a few records cover every case.
 pub(super) fn small() -> LogConfig {
     LogConfig { segment_bytes: 2000, index_interval_bytes: 150, ..LogConfig::default() }
 }

@@ -16,7 +16,7 @@ enum Step {
     NextEpoch,
     Roll,
     Flush,
-    /// Truncates up to this many offsets from the end of the log.
+    /// Truncates the log by at most this many offsets.
     Truncate(i64),
     /// Raises the log start offset by this much.
     DeleteRecords(i64),
@@ -119,7 +119,7 @@ impl World {
                 self.records.retain(|(offset, _)| *offset < to);
                 self.batches.retain(|(base, _)| *base < to);
                 self.epochs.retain(|(_, start)| *start < to);
-                // Even if an offset gap precedes `to`, the log end offset is `to` until the log is reopened.
+                // Expect the log to end at `to`, even if an offset gap precedes it. Only a restart drops that gap.
                 self.end = to;
                 self.start = self.start.min(to);
                 self.log.set_high_watermark(Offset(to));

@@ -35,7 +35,8 @@ impl Dice {
     }
 }
 
-/// A directory in memory, if available: real syncs cost nothing there, and `Disk` simulates their effect.
+/// Creates a temporary directory, in memory if possible: real syncs cost nothing there, and `Disk` simulates their
+/// effect.
 fn directory() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
@@ -178,7 +179,8 @@ impl World {
             }
             13 | 14 => {
                 let did = expected.truncate(&log, dice, self.now);
-                // Sometimes append enough to pass the old recovery point on disk.
+                // Sometimes append more, so that the log grows past the recovery point that was checkpointed before the
+                // truncation.
                 let more = dice.below(2) * dice.below(15);
                 (0..more).for_each(|n| drop(expected.append(&log, dice, self.now.plus_ms(n as i64 * 10))));
                 self.now = self.now.plus_ms(200);

@@ -17,7 +17,7 @@ fn filled(dir: &tempfile::TempDir) -> Log {
     log
 }
 
-/// The content of all files, except for snapshots, which depend on when they were written.
+/// The content of all files, except for producer snapshots, which depend on when they were written.
 fn content(dir: &tempfile::TempDir) -> BTreeMap<String, Vec<u8>> {
     let entries = host::fs::list_dir(dir.path()).unwrap();
     let files = entries.into_iter().filter(|entry| !entry.name.ends_with(".snapshot"));
@@ -198,7 +198,8 @@ fn an_interrupted_swap_is_completed_or_reverted() {
     put("00000000000000000777.index", b"12345678");
     assert_eq!(records(&clean(&dir, small()), Offset(0), 1000), all);
     assert_eq!(names(&dir), good);
-    // A complete swap: the new first segment has only the last batch of the old one.
+    // Write a full set of `.swap` files, so that opening the log completes the swap. The new first segment has only the
+    // last batch of the old one.
     let first = host::fs::read(dir.path().join("00000000000000000000.log")).unwrap();
     let last = model::batch::Batches::new(&first).map(Result::unwrap).last().unwrap();
     put("00000000000000000000.log.swap", last.bytes());
@@ -253,7 +254,8 @@ fn the_recovery_point_waits_for_concurrent_flushes() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
     std::thread::scope(|scope| {
-        // Simulate a running flush that has taken over the sync of the leader epochs and the directory.
+        // Simulate a running flush that has yet to sync the leader epochs and the directory. A second flush must wait
+        // for it.
         let flushing = log.flushing.lock();
         let unsynced = log.writer.lock().take_unsynced();
         assert!(unsynced.epochs && unsynced.files);

@@ -60,7 +60,7 @@ fn write(log: &Log, n: i64) -> Result<(), crate::log::AppendError> {
     Ok(())
 }
 
-/// Reads all committed records with fetch size `max`, like a consumer.
+/// Reads all records below the high watermark with fetch size `max`, like a consumer.
 fn read_all(log: &Log, max: usize) -> Result<Vec<u8>, ReadError> {
     let (mut from, mut all) = (log.start_offset(), Vec::new());
     for _ in 0..10 * RECORDS {
@@ -103,7 +103,7 @@ impl Node {
         let mut node = Self { root, logs, ids, compact, content, neighbours: BTreeMap::new() };
         for partition in 1..3 {
             let log = node.logs.get(&at("t", partition)).unwrap();
-            // Do not compact the neighbours: their content is compared byte for byte later.
+            // Do not compact the other two partitions: their content is compared byte for byte later.
             log.pause_cleaning();
             node.neighbours.insert(at("t", partition), read_all(&log, 700).unwrap());
         }
@@ -121,7 +121,7 @@ impl Node {
         let is_stray = |at: &TopicPartition, id: Option<TopicId>| id.is_some_and(|id| self.ids.get(at) != Some(&id));
         logs.load(|_| settings(self.compact), is_stray, |_| None, now()).unwrap();
         self.logs = logs;
-        // Commit all records, as a leader without followers would.
+        // Advance each high watermark to the log end offset, as a leader without followers would.
         self.logs.all().iter().for_each(|(_, log)| log.set_high_watermark(log.end_offset()));
         for at in self.neighbours.keys() {
             self.logs.get(at).expect("an undamaged partition should load").pause_cleaning();
@@ -131,7 +131,8 @@ impl Node {
     /// Flips a random bit in a file of the first partition; returns the file name and the position.
     fn flip(&self, dice: &mut Dice) -> String {
         let files = host::fs::list_dir(self.root.path().join("0/t-0")).unwrap();
-        // Restrict half of the flips to `.log` files, which the other files outnumber.
+        // Restrict half of the flips to `.log` files. They are a minority of the files, so they would otherwise rarely
+        // be hit.
         let end = if dice.below(2) == 0 { ".log" } else { "" };
         let files: Vec<_> = files.into_iter().filter(|file| file.len > 0 && file.name.ends_with(end)).collect();
         let file = &files[dice.below(files.len() as u64) as usize];

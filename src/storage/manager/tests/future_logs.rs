@@ -38,7 +38,7 @@ impl LogMove {
         checkpoints::read(&self.root.path().join(dir), name).unwrap().get(&self.at).map(|offset| offset.0)
     }
 
-    /// Restarts after a SIGKILL. `assigned` is the assigned directory in the metadata.
+    /// Restarts after a SIGKILL. `assigned` is the log directory that the metadata assigns to the partition.
     fn restart(self, assigned: Option<DirectoryId>) -> (tempfile::TempDir, LogManager, LoadSummary) {
         let Self { root, logs, current, future, .. } = self;
         drop((logs, current, future));
@@ -83,7 +83,7 @@ fn a_future_log_replaces_the_current_one() {
     assert_eq!((range(future), bytes(future)), ((3, 10, 10), bytes(current)));
     current.increment_log_start_offset(Offset(4)).unwrap();
     catch_up(future, current);
-    assert_eq!((range(future), bytes(future)), ((4, 10, 10), bytes(current)), "the log start should be copied");
+    assert_eq!((range(future), bytes(future)), ((4, 10, 10), bytes(current)), "the start offset should be copied");
     assert!(future.recovery_point() >= Offset(8), "flushed records should stay flushed");
     assert_eq!(lags(logs), [(false, 0), (true, 0)]);
     let slice = current.read(Offset(5), 1 << 20, Offset(10), true).unwrap();
@@ -169,8 +169,8 @@ fn a_future_log_without_a_current_one_waits_while_a_directory_is_offline() {
 
 #[test]
 fn of_two_current_logs_the_one_in_the_assigned_directory_is_kept() {
-    // Reproduce the state after Apache Kafka is killed during the swap: it has renamed the future log, but not yet the
-    // current one.
+    // Reproduce the state after Apache Kafka is killed while swapping the two logs: it has renamed the future log, but
+    // not yet the current one.
     let log_move = LogMove::begin();
     catch_up(&log_move.future, &log_move.current);
     log_move.future.rename_dir(log_move.root.path().join("1/t-0")).unwrap();
@@ -211,7 +211,7 @@ fn a_failed_target_directory_does_not_affect_the_current_log() {
     assert!(future.is_offline() && !current.is_offline());
     assert!(matches!(logs.replace_current_with_future_log(at), Err(ReplaceError::Gone)));
     logs.discard_future_log(at);
-    assert_eq!(log_move.there(), [["t-0"], ["t-0.*-future"]], "a failed disk should not be changed");
+    assert_eq!(log_move.there(), [["t-0"], ["t-0.*-future"]], "a failed directory should be left untouched");
     assert!(!current.is_cleaning_blocked());
     let other = at.topic.clone();
     let refused = logs.create_future_log(

@@ -32,8 +32,8 @@ pub struct Member {
 struct Request(Action, oneshot::Sender<Result<(), ToolError>>);
 
 enum Action {
-    /// Commits offsets, unless the member was removed from the group after it consumed the records. The number is its
-    /// removal count at that time ([`Assignment::term`]).
+    /// Commits offsets, unless the member was removed from the group after it consumed the records. The `u32` counts
+    /// how often the member had been removed when it consumed them ([`Assignment::term`]).
     Commit(u32, BTreeMap<TopicPartition, i64>),
     Own(Assignment),
     Leave,
@@ -66,8 +66,9 @@ impl Member {
         }
     }
 
-    /// Commits offsets consumed under the assignment with this `term`. Does nothing if the coordinator has removed the
-    /// member since then: the partitions' next owner reads the records again.
+    /// Commits the offsets of consumed records. `term` counts how often the member had been removed from the group when
+    /// it consumed them. Does nothing if it has been removed since then: the partitions' next owner reads the records
+    /// again.
     ///
     /// # Errors
     /// The offsets cannot be committed.
@@ -241,7 +242,8 @@ impl Task {
             let mut failed = failed.filter(|it| !matches!(it, ToolError::Kafka { code, .. } if is_deleted(*code)));
             match failed.next() {
                 None => return Ok(()),
-                // Give up on the commit. The next heartbeat gets the same error, and makes the member rejoin.
+                // The member was removed from the group, so give up on the commit. The next heartbeat gets the same
+                // error, which makes the member rejoin.
                 Some(ToolError::Kafka { code, .. }) if is_removed(code) => return Ok(()),
                 // The response with the current member epoch was lost. Send a heartbeat to learn the epoch.
                 Some(ToolError::Kafka { code, .. })

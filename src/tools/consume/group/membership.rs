@@ -22,7 +22,8 @@ const LEAVE: i32 = -1;
 /// The partitions that a member may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
-    /// How often the coordinator has removed the member. A removed member owns nothing and cannot commit.
+    /// The number of times that the coordinator has removed the member. It identifies stale assignments: a removed
+    /// member loses its partitions and cannot commit offsets for them.
     pub term: u32,
     pub partitions: BTreeSet<TopicPartition>,
 }
@@ -67,7 +68,7 @@ impl Membership {
         &self.topics
     }
 
-    /// Returns the member id and the member epoch, with which the member commits.
+    /// Returns the member id and the member epoch, which the member needs to commit offsets.
     pub fn identity(&self) -> (StrBytes, i32) {
         (self.id.clone(), self.epoch)
     }

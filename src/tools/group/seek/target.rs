@@ -48,7 +48,8 @@ pub struct Target {
 
 impl Target {
     /// Returns the new offsets, clamped to each partition's offset range. `selected` contains the partitions to move;
-    /// `None` means all that have an offset in `--from-file` or `--from-group`, or otherwise in `committed`.
+    /// `None` selects all partitions of `--from-file` or `--from-group`. Without either option, `None` selects all
+    /// partitions in `committed`.
     ///
     /// # Errors
     /// A partition has no leader, or no committed offset that could be shifted or kept.

@@ -6,7 +6,7 @@
 //! members) rises by one. A second range grows from the most loaded end in the same way, downwards. When the levels
 //! differ by at most one, the balance cannot improve.
 
-/// The two ranges over the subscribers of one topic.
+/// The subscribers of one topic, sorted by load, with the ranges of the least and the most loaded ones.
 pub(super) struct Balancer {
     members: Vec<usize>,
     least_end: usize,

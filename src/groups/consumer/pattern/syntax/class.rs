@@ -1,4 +1,4 @@
-//! Character classes: in brackets, by POSIX name, and by Unicode property.
+//! Parses the character classes of a subscription regex: `[a-z]`, POSIX classes and Unicode properties.
 //!
 //! Topic names are ASCII, so only the ASCII characters of a property matter.
 

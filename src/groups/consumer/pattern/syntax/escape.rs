@@ -37,7 +37,7 @@ impl Parser<'_> {
         let is_octal = |c: &char| ('0'..='7').contains(c);
         let Some(c) = self.next() else { return Err(errors::BACKSLASH) };
         match c {
-            // Reject a single digit: it would be a backreference, which RE2 does not support.
+            // Reject a lone nonzero digit: it would be a backreference, which RE2 does not support.
             '1'..='7' if !self.rest.starts_with(|c| is_octal(&c)) => Err(errors::ESCAPE),
             '0'..='7' => {
                 let mut code = c.to_digit(8).unwrap_or_default();

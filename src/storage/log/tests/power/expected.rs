@@ -24,7 +24,7 @@ pub(super) struct ExpectedLog {
     mark: u128,
     pub(super) epoch: i32,
     records: Vec<Record>,
-    /// The former values of `records`, before each deletion or truncation since the last start.
+    /// The former values of `records`, saved before each deletion or truncation since the log was last opened.
     former: Vec<Vec<Record>>,
     /// The offset up to which records are synced: before the current step, and now.
     synced: (i64, i64),
@@ -53,7 +53,7 @@ impl ExpectedLog {
         let mut settings = BatchSettings::default();
         if producer >= 0 {
             settings.producer_id = ProducerId(producer);
-            // Each batch gets a new producer epoch, so that sequence numbers start at 0.
+            // Each batch gets a new producer epoch, so that its base sequence can always be 0.
             self.sequence += 1;
             settings.producer_epoch = ProducerEpoch(self.sequence as i16);
             settings.base_sequence = Sequence(0);
@@ -194,7 +194,8 @@ impl ExpectedLog {
 
     /// Resets the expected content to what survived the power cut.
     pub(super) fn found(&mut self, log: &Log) {
-        // Keep the records below the log start offset: they can come back after the next power cut.
+        // Keep the records below the log start offset. That offset may not be checkpointed yet, so they can come back
+        // after the next power cut.
         self.records.retain(|record| record.offset < log.start_offset().0);
         self.records.extend(records(log));
         self.former.clear();
