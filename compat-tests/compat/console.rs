@@ -47,7 +47,8 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     prepare(&brokers, &folder)?;
     let console = metrics::addresses(&cluster)?.into_iter().next().context("no node has a console")?;
     let worked = browse(&console, "work")?;
-    // Create the 10,000 partitions in two requests, because the controller writes at most 10,000 records per request.
+    // Create two topics of 5,000 partitions: the controller writes at most 10,000 records per request, and needs one
+    // for the topic as well as one per partition.
     for topic in ["wide-0", "wide-1"] {
         let create = ["topic", "create", topic, "--partitions", "5000", "--replication-factor", "1"];
         programs::ottla(&[&create[..], &["--bootstrap-server", &brokers]].concat(), b"")?.ok()?;

@@ -68,7 +68,8 @@ pub async fn auto_create(node: &Node, names: &[TopicName]) -> BTreeMap<TopicName
         let name = TopicName::from(topic.name.as_str());
         match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(errors.remove(&name)),
-            // Report the topic as unknown: its name is reserved (`__cluster_metadata`), or the controller has changed.
+            // INVALID_REQUEST means that the name is reserved (`__cluster_metadata`), and NOT_CONTROLLER that the
+            // controller has changed. In both cases, report the topic as unknown.
             ErrorCode::InvalidRequest | ErrorCode::NotController => {
                 errors.insert(name, ErrorCode::UnknownTopicOrPartition);
             }

@@ -10,7 +10,8 @@ use replication::throttle::{Throttle, Throttled};
 pub struct Throttles {
     /// Limit for bytes sent to throttled followers: `leader.replication.throttled.rate`.
     pub leader: Rate,
-    /// Limit for bytes fetched by throttled followers: `follower.replication.throttled.rate`.
+    /// Limit for bytes that this broker fetches for its own throttled follower replicas:
+    /// `follower.replication.throttled.rate`.
     pub follower: Rate,
     /// Limit for bytes copied between log directories: `replica.alter.log.dirs.io.max.bytes.per.second`.
     pub alter_log_dirs: Rate,

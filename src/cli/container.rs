@@ -12,8 +12,8 @@ use crate::{Failure, jaas_file, serve};
 /// The cluster id that `apache/kafka` uses if CLUSTER_ID is not set.
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
-/// The log directories that `apache/kafka` and `cp-kafka`, respectively, use if KAFKA_LOG_DIRS is not set. The first
-/// one exists only if a volume is mounted there.
+/// The log directories that `apache/kafka` and `cp-kafka`, respectively, use if KAFKA_LOG_DIRS is not set. Ottla uses
+/// the first if it exists (in Ottla's image, only if a volume is mounted there), and otherwise the second.
 const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
 
 /// Formats any unformatted log directories, and runs the node. `overrides` take precedence over the variables.

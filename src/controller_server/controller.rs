@@ -53,7 +53,7 @@ pub struct ControllerNode {
 }
 
 impl ControllerNode {
-    /// Creates the controller of a voter, or of an observer if `quorum` is `None`.
+    /// Creates this node's controller. `quorum` is `None` on a broker-only node.
     pub fn new(
         quorum: Option<Arc<Quorum>>,
         (images, status): (watch::Receiver<AppliedImage>, watch::Receiver<Status>),

@@ -54,8 +54,8 @@ impl LargeFrame {
         (room > 0).then(|| (&mut self.bytes).limit(room))
     }
 
-    /// Grows the buffer. A client that has already sent a frame of `largest_received` bytes gets a buffer of up to that
-    /// size at once; otherwise the buffer doubles.
+    /// Doubles the buffer, or grows it straight to `largest_received` (the largest frame so far on this
+    /// connection) if that is more.
     pub(crate) async fn grow(&mut self, largest_received: usize) {
         let capacity = self.bytes.capacity();
         let needed = self.len.min(largest_received.max(INITIAL_LARGE_BUFFER).max(capacity * 2));

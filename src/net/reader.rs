@@ -69,8 +69,9 @@ impl<S: Service> Reader<S> {
     /// Reads until the end of the connection.
     pub(crate) async fn run(mut self) {
         loop {
-            // Yield if the task's cooperative budget is used up: until the task yields, reads return `Pending` even if
-            // data has arrived. Waiting for the socket to become readable does not yield.
+            // Yield if the task has used up its tokio budget. Without budget, a read returns `Pending` even if data has
+            // arrived, which `fill` takes for an empty socket. The socket stays readable, so the loop would spin
+            // forever.
             host::task::consume_budget().await;
             // Let an idle connection wait here, where it holds no memory for a buffer or a handler's future.
             if self.buffer.is_empty() {
@@ -102,7 +103,7 @@ impl<S: Service> Reader<S> {
         self.login_deadline
     }
 
-    /// Handles requests until the buffer is empty or the connection is muted (not read while the client is throttled).
+    /// Handles requests until the buffer is empty or the connection is muted because the client is throttled.
     async fn while_busy(&mut self) -> Step {
         loop {
             self.fill().await?;
@@ -284,7 +285,8 @@ impl<S: Service> Reader<S> {
         Continue(())
     }
 
-    /// Stops tracking the frame in the shared buffer: it is either complete, or about to be read as a large frame.
+    /// Stops timing the frame in the shared buffer and counting its bytes. Called when the frame is complete, or about
+    /// to be read as a large frame.
     fn frame_completed(&self) {
         self.shared.activity.frame_completed();
         self.shared.set_partial_bytes(0);

@@ -31,8 +31,8 @@ pub(crate) fn first_batches(
     let leader = config.node_id;
     let mut control = vec![Control::LeaderChange { leader, voters: voters.ids.clone(), granting }];
     let (kraft_state, voters_offset) = state_machine.kraft_state();
-    // Write the dynamic voters if the log lacks them, or if this voter's directory or endpoints changed
-    // (`LeaderState`).
+    // In a dynamic quorum, write the voter set if the log lacks it, or if this voter's directory id or endpoints
+    // changed (`LeaderState`).
     if !voters.dynamic.is_empty() && (voters_offset < Offset(0) || kraft_state.voters.as_ref() != Some(&voters.dynamic))
     {
         control.push(Control::KraftVersion(kraft_state.kraft_version));

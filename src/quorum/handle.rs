@@ -75,7 +75,8 @@ pub struct Status {
     pub epoch: LeaderEpoch,
     /// The end offset of the committed records that this node has applied and published.
     pub end: Offset,
-    /// True if this node is the active controller: it is the leader, has applied all earlier entries, and has contact
+    /// True if this node is the active controller: it is the leader, has applied all records of earlier epochs, and has
+    /// contact
     /// with a majority.
     pub active: bool,
     /// False on a leader that has lost contact with a majority of the voters: nothing can be committed.
@@ -97,8 +98,8 @@ impl Status {
 /// Failure of a submitted event.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
-    /// This node is not the active controller. The event may still be committed if the node lost the leadership
-    /// meanwhile.
+    /// This node is not the active controller. If the node accepted the event before it lost the leadership, the next
+    /// leader may still commit the event's records.
     #[error("this is not the active controller")]
     NotController {
         /// The active controller, if known.
@@ -124,8 +125,8 @@ impl Quorum {
     /// If this node is the only voter, it is the active controller of a new epoch when this returns. Otherwise the call
     /// does not wait for an election.
     ///
-    /// `lock` is the directory's lock if the caller holds it already; otherwise it is acquired here. `controller`
-    /// creates the state machine for each epoch in which this node is the active controller. `on_applied` is called
+    /// `lock` is the directory's lock if the caller holds it already; otherwise it is acquired here. `controller` is
+    /// called to create a new [`Controller`] each time this node becomes the active controller. `on_applied` is called
     /// with each new image, in order, before the submitted events get their replies; it must not block. It is not
     /// called with the image that this function returns.
     pub async fn start(
@@ -231,8 +232,8 @@ impl Quorum {
         }
     }
 
-    /// Submits an event to the active controller. The reply comes once the event's records are committed and this node
-    /// has published an image that contains them.
+    /// Submits an event to this node's controller, which must be the active one. The reply comes once the event's
+    /// records are committed and this node has published an image that contains them.
     ///
     /// A caller that stops waiting does not cancel the event.
     pub async fn submit(&self, event: Event) -> Result<Reply, SubmitError> {

@@ -117,7 +117,7 @@ fn every_command_with_json_has_a_schema() {
     assert_eq!(commands, COMMANDS.iter().map(|(command, _)| (*command).to_owned()).collect());
 }
 
-/// Collects the commands that have `--json`, as `SUBJECT VERB`.
+/// Collects the full names of the commands that have `--json`, such as `topic list`.
 fn collect(command: &clap::Command, path: &str, found: &mut BTreeSet<String>) {
     for command in command.get_subcommands().filter(|command| command.get_name() != "help") {
         let path = format!("{path} {}", command.get_name());

@@ -18,7 +18,8 @@ use crate::raw::{Connection, admin};
 
 const LINES: usize = 100_000;
 /// Lines per transaction. The connector reads up to 1,024 bytes ahead, and emits those buffered lines only when it can
-/// read more from the file. A batch is larger than that buffer, so no line stays buffered at the end.
+/// read more from the file. The last batch of lines is larger than that buffer, so the connector must read from the
+/// file for it, and then emits all remaining lines.
 const BATCH_SIZE: usize = 200;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);

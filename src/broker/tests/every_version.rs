@@ -1,5 +1,4 @@
-//! Requests over a socket: every advertised version of every API has a response that the codec (`kafka-protocol`) can
-//! decode.
+//! Requests over a socket: the codec (`kafka-protocol`) can decode the responses of the main APIs, version by version.
 
 #[path = "../test_client.rs"]
 mod test_client;

@@ -20,7 +20,7 @@ pub enum StorageError {
     /// The log is offline, after an earlier failure of the disk.
     #[error("the log failed earlier: {0}")]
     Failed(String),
-    /// The files are corrupt. The rest of the log, and all other logs, stay usable.
+    /// Part of the log is corrupt. The rest of the log, and all other logs, stay usable.
     #[error("the log is corrupt: {0}")]
     Corrupt(String),
     /// The log was closed or deleted.
@@ -145,7 +145,8 @@ pub enum ReadError {
         offset: Offset,
         /// The log start offset.
         start: Offset,
-        /// The upper bound: the log end offset, or the high watermark for a new log start offset.
+        /// The highest offset allowed: the log end offset for a read, or the high watermark when the log start offset
+        /// is advanced.
         end: Offset,
     },
     /// The disk failed, or the records are corrupt.

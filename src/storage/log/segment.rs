@@ -374,7 +374,8 @@ impl Segment {
     }
 
     fn find_from(&self, from: u64, file: &File, offset: Offset, limit: u64) -> io::Result<Option<BatchHeader>> {
-        // An index entry that points past `offset` is an error: following it would skip records.
+        // A nonzero `from` comes from the offset index. Fail if it lies beyond the batch that contains `offset`:
+        // starting there would skip records.
         let too_far = || {
             let message = format!("the index entry for offset {offset} points too far, to position {from}");
             io::Error::new(io::ErrorKind::InvalidData, message)
@@ -427,7 +428,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes the batch that contains `end` and all later batches, with their index entries. Returns the new end.
+    /// Removes the batch that contains `end` and all later batches, with their index entries. Returns the offset and
+    /// the file position after the last remaining batch.
     pub(super) fn truncate(&self, end: Offset) -> io::Result<Tail> {
         let file = self.file()?;
         let size = self.find(&file, end, self.size())?.map_or(self.size(), |header| header.position);

@@ -36,7 +36,7 @@ impl Node {
     /// From Produce v12 on, the leader also adds the partitions to the transaction. If the coordinator is still
     /// completing the previous transaction, the leader retries for up to `add.partitions.to.txn.retry.backoff.max.ms`:
     /// a client retry would take longer and resend all records. Completion usually takes less than a millisecond, so
-    /// the backoff starts below `add.partitions.to.txn.retry.backoff.ms`.
+    /// the backoff starts at 1 ms and doubles up to `add.partitions.to.txn.retry.backoff.ms`.
     ///
     /// # Errors
     /// INVALID_PRODUCER_ID_MAPPING if the records come from several producers.
