@@ -192,7 +192,7 @@ pub struct SmallGroups {
 /// A request is rejected.
 pub fn small_groups(it: &Running, groups: usize, seconds: u64) -> Result<SmallGroups> {
     let address = it.address();
-    admin::wait_for_coordinator(&mut Connection::open(&address)?, "crowd")?;
+    admin::wait_for_all_coordinators(&mut Connection::open(&address)?)?;
     let (before, _) = it.process.resident_kib()?;
     let parts = on_threads(|part| {
         let mut connections: Vec<_> = (0..GROUP_SIZE).map(|_| Connection::open(&address)).collect::<Result<_>>()?;

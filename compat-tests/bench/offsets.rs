@@ -47,7 +47,7 @@ fn group(number: usize) -> String {
 fn fill(it: &Running, count: usize) -> Result<()> {
     let mut connection = Connection::open(&it.address())?;
     admin::create(&mut connection, TOPIC, PARTITIONS)?;
-    admin::wait_for_coordinator(&mut connection, &group(0))?;
+    admin::wait_for_all_coordinators(&mut connection)?;
     let groups = count / PARTITIONS as usize;
     for sent in 0..groups + IN_FLIGHT {
         if sent < groups {

@@ -45,6 +45,15 @@ pub fn wait_for_coordinator(connection: &mut Connection, id: &str) -> Result<()>
     Ok(())
 }
 
+/// Waits until a single broker has loaded all 50 partitions of `__consumer_offsets`.
+///
+/// # Errors
+/// A partition is not loaded in time.
+pub fn wait_for_all_coordinators(connection: &mut Connection) -> Result<()> {
+    // The hash of a one-character group id is the character's code, so 50 consecutive characters cover every partition.
+    ('A'..).take(50).try_for_each(|id| wait_for_coordinator(connection, &id.to_string()))
+}
+
 /// Waits until a transactional id has a coordinator. FindCoordinator creates `__transaction_state` if necessary.
 ///
 /// # Errors
