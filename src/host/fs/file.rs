@@ -246,6 +246,17 @@ mod tests {
     }
 
     #[test]
+    fn a_preallocated_file_takes_no_disk_space() {
+        use std::os::unix::fs::MetadataExt;
+
+        let dir = tempfile::tempdir().unwrap();
+        let file = File::create_new(dir.path().join("log")).unwrap();
+        file.allocate(16 << 20).unwrap();
+        let used = file.0.metadata().unwrap().blocks() * 512;
+        assert!(used < 1 << 20, "{used} bytes are used");
+    }
+
+    #[test]
     fn a_range_that_was_just_written_is_cached() {
         let dir = tempfile::tempdir().unwrap();
         let file = File::open_append_rw(dir.path().join("log")).unwrap();

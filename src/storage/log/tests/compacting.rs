@@ -359,3 +359,18 @@ fn reads_continue_after_an_empty_segment() {
         assert_eq!(one_line(&reopen(dir.path(), clean_stop, &log)), last);
     }
 }
+
+#[test]
+fn switching_compaction_off_aborts_a_compaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = fresh(&dir);
+    fill(&log, 10);
+    let before = one_line(&log);
+    let mut cleaning = begin(&log, SETTINGS, NOW).unwrap();
+    log.set_config(compacted());
+    assert!(cleaning.step().is_ok(), "the compaction should continue while the policy is unchanged");
+    log.set_config(small());
+    assert!(matches!(finish(cleaning), Err(CleanError::Interrupted)));
+    assert_eq!(one_line(&log), before);
+    assert!(log.begin_cleaning(log.cleanable(NOW).unwrap(), SETTINGS, NOW).is_none());
+}

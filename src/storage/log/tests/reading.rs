@@ -4,7 +4,7 @@ use model::batch::{BatchSettings, Batches, Compression};
 use model::{LeaderEpoch, Offset, Timestamp};
 
 use super::kit::*;
-use crate::log::{LogConfig, ReadError};
+use crate::log::{LogConfig, ReadError, StorageError};
 
 #[test]
 fn a_read_respects_its_limits() {
@@ -124,4 +124,14 @@ fn offsets_are_found_by_timestamp() {
     log.set_high_watermark(log.end_offset());
     log.increment_log_start_offset(Offset(31)).unwrap();
     assert_eq!(log.offset_for_timestamp(at(0)).unwrap().unwrap().1, Offset(31));
+}
+
+#[test]
+fn reading_a_deleted_log_is_not_a_disk_failure() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = unclean(&dir, small());
+    append(&log, &["a"]);
+    log.delete().unwrap();
+    assert!(matches!(log.read(Offset(0), 1, Offset(1), true), Err(ReadError::Storage(StorageError::Closed))));
+    assert!(matches!(log.offset_for_timestamp(NOW), Err(ReadError::Storage(StorageError::Closed))));
 }

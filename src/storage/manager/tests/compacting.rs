@@ -187,3 +187,21 @@ fn the_cleaner_deletes_old_segments_of_compacted_logs() {
     logs.delete_from_compacted(later);
     assert_eq!((both.start_offset(), kept.start_offset()), (Offset(3), Offset(0)));
 }
+
+#[test]
+fn a_compacted_log_keeps_its_records_when_it_is_moved_to_a_new_disk_by_hand() {
+    let root = tempfile::tempdir().unwrap();
+    let logs = open(root.path(), 1);
+    // Each record gets its own segment, so the compaction leaves the first two segments empty.
+    filled(&logs, "t", 3, LogConfig { segment_bytes: 100, ..compacted(false) });
+    assert_eq!(compact(&logs).as_deref(), Some("t-0"));
+    logs.shutdown(BrokerEpoch(1));
+    host::fs::create_dir_all(root.path().join("1")).unwrap();
+    host::fs::rename(root.path().join("0/t-0"), root.path().join("1/t-0")).unwrap();
+    for start in ["after the move", "after a crash"] {
+        let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
+        logs.load(|_| compacted(false), |_, _| false, |_| None, now()).unwrap();
+        assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(3), "{start}");
+        assert!(logs.dirs().all(|dir| logs.write_checkpoints(dir)));
+    }
+}
