@@ -7,6 +7,7 @@ mod damage;
 mod delete_records;
 mod describe;
 mod follower_fetching;
+mod from_controller;
 mod housekeeping;
 mod isr;
 mod new_partitions;
