@@ -304,6 +304,20 @@ mod tests {
     }
 
     #[test]
+    fn features_follow_the_metadata_version() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut what = what(dir.path(), false);
+        what.features = vec![("metadata.version".into(), 22), ("eligible.leader.replicas.version".into(), 1)];
+        let error = format(&what, NOW).unwrap_err().to_string();
+        assert!(error.ends_with("depends on metadata.version level 23"), "{error}");
+
+        what.features.pop();
+        format(&what, NOW).unwrap();
+        let records = crate::activation::bootstrap(&dir.path().join("a")).unwrap();
+        assert_eq!((records.len(), features::level_of(&records, "group.version")), (2, Some(1)), "{records:?}");
+    }
+
+    #[test]
     fn unsupported_feature_levels_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let with = |feature: &str, level| Format { features: vec![(feature.into(), level)], ..what(dir.path(), true) };

@@ -192,3 +192,17 @@ async fn forwarding_is_not_retried_after_a_permanent_error() {
     assert!(timeout(Duration::from_secs(1), channel.forward(&client, request)).await.is_ok());
     voter.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_controller_without_metadata_registers() {
+    let voter = start().await;
+    let (mut images, status) = (voter.quorum.watch(), voter.quorum.watch_status());
+    let (_images, empty) = watch::channel(AppliedImage { image: Arc::default(), ..images.borrow().clone() });
+    let id = voter.quorum.node();
+    let channel = Controllers::new(id, node_of(&voter), (empty, status), TEST_TIMEOUT);
+    let registration = crate::ControllerRegistration::start(channel, id, Vec::new());
+    let registered = images.wait_for(|applied| applied.image.controllers.contains_key(&id));
+    assert!(timeout(Duration::from_secs(4), registered).await.is_ok());
+    registration.stop().await;
+    voter.stop().await;
+}
