@@ -263,6 +263,21 @@ async fn a_write_that_is_not_replicated_times_out_and_does_not_block_reads() {
 }
 
 #[tokio::test]
+async fn the_high_watermark_of_another_leader_acknowledges_no_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let partition = partition(dir.path(), &[1, 2]);
+    let coordinator = start(&partition, runtime(&Gate::default()), false);
+    assert_eq!(send_when_loaded(&coordinator, 0).await, Ok(0));
+    let written = coordinator.send(5).unwrap();
+    assert_eq!(send(&coordinator, 0).await, Ok(0), "the write should be uncommitted");
+    // Follow a new leader and adopt its high watermark, before the metadata publisher has stopped the coordinator.
+    partition.become_follower(LeaderEpoch(EPOCH.0 + 1));
+    partition.log().set_high_watermark(Offset(1));
+    assert_eq!(written.result().await, Err(ErrorCode::NotCoordinator));
+    assert_eq!(send(&coordinator, 0).await, Err(ErrorCode::NotCoordinator), "reads should fail too");
+}
+
+#[tokio::test]
 async fn records_of_another_writer_make_a_coordinator_reload() {
     let dir = tempfile::tempdir().unwrap();
     let partition = partition(dir.path(), &[1]);

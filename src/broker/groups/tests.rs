@@ -11,6 +11,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, OffsetF
 use kafka_protocol::protocol::StrBytes;
 use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, Uuid};
 use replication::leader::PartitionLeadership;
+use replication::validate::Rules;
 
 use crate::coordinators::CoordinatorShard;
 use crate::node::Node;
@@ -120,5 +121,23 @@ async fn sync_group_makes_a_member_rejoin_while_the_coordinator_loads() {
     let response = send(address, 3, request).await;
     idle.shutdown_background();
     assert_eq!(response.error_code, ErrorCode::RebalanceInProgress.code());
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn raising_max_message_bytes_of_the_offsets_topic_applies_to_a_running_coordinator() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[]).await;
+    let (node, address) = (node(&running).clone(), running.addresses()[0]);
+    create_topics(address).await;
+    assert_eq!(committed(&node).await, -1);
+    // Restart the coordinator with a limit that is too low for any commit.
+    let (partition, published) = (node.partition_of_group(GROUP).unwrap(), node.published());
+    partition.rules.store(Arc::new(Rules { max_message_bytes: 10, ..Rules::default() }));
+    node.groups.resign();
+    node.groups.on_metadata(&node, &published.image, &published.image, None);
+    assert_eq!(committed(&node).await, -1);
+    partition.rules.store(Arc::new(Rules::default()));
+    assert_eq!(commit(&node).await, Ok(()));
     running.stop().await.unwrap();
 }

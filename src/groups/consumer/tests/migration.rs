@@ -605,3 +605,36 @@ fn classic_members_take_over_the_partitions_of_the_last_consumer() {
         = consumer group, Stable, epoch 4: a (classic) at epoch 4: assigned [0, 1, 2, 3]
     "#]]);
 }
+
+#[test]
+fn a_group_with_only_classic_members_is_assigned_new_partitions() {
+    let mut scenario = one_of_each("upgrade");
+    scenario.consumer_heartbeats(1, "", beat("c", -1, None));
+    scenario.joins(2, "a", &[]);
+    scenario.syncs(2, "a", 4, &[]);
+    scenario.text.clear();
+    let mut cluster = ClusterView::clone(&scenario.kit.cluster);
+    for (topic, byte) in [("b", 2), ("a", 1)] {
+        let racks: Vec<Vec<Arc<str>>> = vec![vec![]; 5];
+        cluster.insert(TopicName::from(topic), Topic { id: Uuid::from_bytes([byte; 16]), racks: racks.into() });
+        scenario.event(&format!("topic {topic} grows"), Event::ClusterView(Arc::new(cluster.clone())));
+        scenario.heartbeats(2, "a", 4);
+    }
+    scenario.expect(expect![[r#"
+        > topic b grows
+        > a sends Heartbeat
+        < 2 NONE
+        > topic a grows
+        > a sends Heartbeat
+        < 2 REBALANCE_IN_PROGRESS
+        = consumer group, Stable, epoch 4: a (classic) at epoch 4: assigned [0, 1, 2, 3]
+    "#]]);
+    scenario.joins(2, "a", &[]);
+    scenario.text.clear();
+    scenario.heartbeats(2, "a", 5);
+    scenario.expect(expect![[r#"
+        > a sends Heartbeat
+        < 2 NONE
+        = consumer group, Stable, epoch 5: a (classic) at epoch 5: assigned [0, 1, 2, 3, 4]
+    "#]]);
+}
