@@ -12,16 +12,18 @@ use broker::Running;
 use bytes::{Bytes, BytesMut};
 use config::NodeConfig;
 use host::system::System;
+use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, DescribeQuorumRequest, EnvelopeRequest, IncrementalAlterConfigsRequest,
-    MetadataRequest, ProduceRequest, RequestHeader,
+    AlterClientQuotasRequest, BrokerId, CreateTopicsRequest, DescribeQuorumRequest, EnvelopeRequest,
+    IncrementalAlterConfigsRequest, MetadataRequest, ProduceRequest, RequestHeader,
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings};
@@ -51,7 +53,8 @@ struct Nodes {
 }
 
 impl Nodes {
-    /// Starts one node for each of `roles`; those with the controller role are the voters.
+    /// Starts one node for each of `roles`; those with the controller role are the voters. A role may be followed by
+    /// further lines of configuration for its node.
     async fn start(roles: &[&str]) -> Self {
         let dirs: Vec<_> = roles.iter().map(|_| tempfile::tempdir().unwrap()).collect();
         let controllers: Vec<u16> = roles.iter().map(|_| free_port()).collect();
@@ -151,6 +154,44 @@ async fn one_controller_and_two_brokers_form_a_cluster() {
     let observers: Vec<i32> = quorum.observers.iter().map(|it| it.replica_id.0).collect();
     assert_eq!((quorum.current_voters.len(), observers), (1, vec![2, 3]), "{response:?}");
     nodes.stop().await;
+}
+
+/// Requests the metadata of a topic, and allows the broker to create it.
+async fn auto_create(node: &Running, topic: &str) -> MetadataResponseTopic {
+    let topic = MetadataRequestTopic::default().with_name(Some(name(topic).into()));
+    let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);
+    send(node.addresses()[0].port(), 12, request).await.topics.remove(0)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn auto_created_topics_get_the_defaults_of_the_controller_unless_the_broker_sets_its_own() {
+    let controller = "controller\nnum.partitions=3\ndefault.replication.factor=2";
+    let nodes = Nodes::start(&[controller, "broker", "broker\nnum.partitions=1\ndefault.replication.factor=1"]).await;
+    let mut sizes = Vec::new();
+    for (at, topic) in [(1, "a"), (2, "b")] {
+        let partitions = auto_create(&nodes.running[at], topic).await.partitions;
+        sizes.push((partitions.len(), partitions[0].replica_nodes.len()));
+    }
+    nodes.stop().await;
+    assert_eq!(sizes, [(3, 2), (1, 1)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn auto_created_topics_count_against_the_quota_of_the_client() {
+    let nodes = Nodes::start(&["broker,controller", "broker"]).await;
+    let entity = EntityData::default().with_entity_type(name("client-id")).with_entity_name(Some(name("test")));
+    let quota = OpData::default().with_key(name("controller_mutation_rate")).with_value(0.001);
+    let entry = EntryData::default().with_entity(vec![entity]).with_ops(vec![quota]);
+    let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
+    assert_eq!(send(nodes.running[0].addresses()[0].port(), 1, request).await.entries[0].error_code, 0);
+    let mut error_codes = Vec::new();
+    // The first topic uses up the quota.
+    for (at, topic) in [(1, "a"), (1, "b"), (0, "c")] {
+        error_codes.push(auto_create(&nodes.running[at], topic).await.error_code);
+    }
+    nodes.stop().await;
+    let unknown = ErrorCode::UnknownTopicOrPartition.code();
+    assert_eq!(error_codes, [0, unknown, unknown]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -187,10 +187,26 @@ async fn forwarding_is_not_retried_after_a_permanent_error() {
     let channel = Controllers::new(BROKER, node, (voter.quorum.watch(), watched), TEST_TIMEOUT);
     channel.set_published(Offset(i64::MAX));
     // Cause a permanent error: ElectLeaders v0 has no election type, so this request cannot be encoded for an Envelope.
-    let request = ElectLeadersRequest::default().with_election_type(1);
+    let topic = TopicPartitions::default().with_topic(TopicName("t".into())).with_partitions(vec![0]);
+    let request = ElectLeadersRequest::default().with_election_type(1).with_topic_partitions(Some(vec![topic]));
     let client = context::<ElectLeadersRequest>("admin", 0);
-    assert!(timeout(Duration::from_secs(1), channel.forward(&client, request)).await.is_ok());
+    let response = timeout(Duration::from_secs(1), channel.forward(&client, request)).await.unwrap();
     voter.stop().await;
+    let HandlerResponse::Now(response) = response else { panic!("the broker should have built the response itself") };
+    let error_code = response.replica_election_results[0].partition_result[0].error_code;
+    assert_eq!(error_code, ErrorCode::UnknownServerError.code(), "the client should not retry either");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn forwarding_times_out_without_an_active_controller() {
+    let voter = start().await;
+    let (_status, watched) = watch::channel(Status { active: false, leader: None, ..voter.quorum.status() });
+    let node = node_with(None, voter.quorum.watch(), watched.clone());
+    let channel = Controllers::new(BROKER, node, (voter.quorum.watch(), watched), Duration::ZERO);
+    channel.set_published(Offset(i64::MAX));
+    let response = channel.forward_typed(&context::<CreateTopicsRequest>("admin", 7), create_topic()).await;
+    voter.stop().await;
+    assert_eq!(response.unwrap().topics[0].error_code, ErrorCode::RequestTimedOut.code());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
