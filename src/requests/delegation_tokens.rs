@@ -94,3 +94,20 @@ pub fn may_request_tokens(session: &Session) -> bool {
     };
     is_authenticated && !session.is_token_authenticated
 }
+
+#[cfg(test)]
+mod tests {
+    use config::preset;
+
+    use super::*;
+
+    #[test]
+    fn an_empty_secret_disables_delegation_tokens() {
+        for (secret, is_enabled) in [("secret", true), ("", false)] {
+            let mut settings = preset::single_node();
+            settings.insert("delegation.token.secret.key".into(), secret.into());
+            let config = NodeConfig::from_settings(settings).unwrap();
+            assert_eq!(DelegationTokens::new(&config).is_enabled(), is_enabled, "{secret:?}");
+        }
+    }
+}

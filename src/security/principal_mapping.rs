@@ -156,6 +156,13 @@ mod tests {
     }
 
     #[test]
+    fn a_replacement_may_refer_to_groups_by_name() {
+        let mapper = SslPrincipalMapper::new("RULE:^CN=(?<user>[a-z]+)(?<number>[0-9])?$/${user}-${number}/").unwrap();
+        assert_eq!(mapper.name("CN=alice1").as_deref(), Some("alice-1"));
+        assert_eq!(mapper.name("CN=bob").as_deref(), Some("bob-"));
+    }
+
+    #[test]
     fn invalid_rules_are_rejected() {
         assert!(SslPrincipalMapper::new("").unwrap().name("CN=a").is_none());
         for rules in

@@ -243,3 +243,49 @@ impl WriteHalf {
         self.0.socket.write_vectored(&[IoSlice::new(bytes)], false).await.unwrap();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::pin::pin;
+    use std::task::Poll;
+
+    use super::*;
+    use crate::tests::connected_pair;
+
+    /// Polls a future once, and returns true if it has not completed.
+    async fn is_pending(future: impl Future) -> bool {
+        let mut future = pin!(future);
+        poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx).is_pending())).await
+    }
+
+    #[tokio::test]
+    async fn reads_start_no_tasks_while_a_write_is_blocked() {
+        let (mut server, _client) = connected_pair().await;
+        let session = &server.write.0;
+        let _blocked_write = session.sending.lock().await;
+        // Queue an alert, as a rejected renegotiation does.
+        session.tls.lock().send_close_notify();
+        let references = Arc::strong_count(session);
+        // Deliver the beginning of a record, one byte at a time.
+        for byte in [23, 3, 3, 1, 0, 0, 0] {
+            server.read.received.put_u8(byte);
+            assert!(is_pending(server.read.read(&mut BytesMut::new())).await);
+        }
+        assert_eq!(Arc::strong_count(session), references);
+    }
+
+    #[tokio::test]
+    async fn a_read_yields_when_the_task_has_used_up_its_budget() {
+        let (mut server, client) = connected_pair().await;
+        client.write.write_vectored(&[IoSlice::new(b"hello")]).await.unwrap();
+        server.read.receive().await.unwrap();
+        for _ in 0..1_000 {
+            is_pending(host::task::consume_budget()).await;
+        }
+        let mut buffer = BytesMut::with_capacity(10);
+        assert!(is_pending(server.read.read(&mut buffer)).await);
+        server.read.readable().await.unwrap();
+        assert_eq!(server.read.read(&mut buffer).await.unwrap(), 5);
+    }
+}

@@ -41,6 +41,14 @@ async fn connect(
     tokio::join!(accept, connect)
 }
 
+/// Returns the server's and the client's side of a new connection.
+pub(crate) async fn connected_pair() -> (TlsStream, TlsStream) {
+    let server = ServerTls::new(&config(&P12), "TLS").unwrap();
+    let client = ClientTls::new(&config(&TRUST), "TLS").unwrap();
+    let (server, client) = connect(&server, &client, "localhost").await;
+    (server.unwrap(), client.unwrap())
+}
+
 #[tokio::test]
 async fn key_stores_of_each_format_have_the_same_certificate() {
     let client = ClientTls::new(&config(&TRUST), "TLS").unwrap();

@@ -132,6 +132,28 @@ async fn silent_clients_do_not_delay_clients_from_other_addresses() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
+async fn a_few_addresses_cannot_take_all_handshake_slots() {
+    let server = serve(Limits { max_handshakes: 4, handshake_ms: 600_000, ..Limits::default() }, vec![]);
+    let client_at = async |host: u8| {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into()).unwrap();
+        socket.connect(server.address).await.unwrap()
+    };
+    let mut silent = Vec::new();
+    for host in [[2; 6], [3; 6], [4; 6]].concat() {
+        silent.push(client_at(host).await);
+    }
+    // The second client has to wait for the slot of the first.
+    for mut honest in [client_at(5).await, client_at(5).await] {
+        honest.write_all(&[HELLO]).await.unwrap();
+        send(&mut honest, b"hello").await;
+        let response = host::task::timeout(Duration::from_secs(4), receive(&mut honest, 9)).await;
+        assert_eq!(response.unwrap(), b"\0\0\0\x05hello");
+    }
+}
+
+#[tokio::test]
 async fn handshakes_count_towards_the_limit_of_their_address() {
     let server = serve(Limits { max_connections_per_ip: 2, ..Limits::default() }, vec![]);
     let mut first_bytes = *b"?\0\0\0\x05hello";

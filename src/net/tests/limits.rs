@@ -209,15 +209,27 @@ async fn a_stop_waits_for_pending_responses_within_the_grace_period() {
 
 #[tokio::test]
 async fn clients_must_authenticate_in_time() {
-    let setup = serve(Limits { login_ms: 200, ..Limits::default() });
+    let setup = serve_on(Limits { login_ms: 200, ..Limits::default() }, &[("PLAINTEXT", false), ("SASL", false)]);
     let mut honest = setup.client().await;
     for half_a_frame in [&[][..], &[0, 0]] {
-        let mut client = setup.client().await;
-        // Make the test service limit the size of the next request. The server treats a connection with such a limit as
-        // not yet authenticated.
-        client.send(SHORT, &[9]).await;
+        let mut client = setup.client_of(1).await;
         client.raw(half_a_frame).await;
         assert_eq!(client.response().await, None);
     }
     assert!(honest.echo(b"authenticated").await);
+}
+
+#[tokio::test]
+async fn a_reauthentication_may_wait_behind_a_delayed_response() {
+    let setup = serve_on(Limits { login_ms: 200, ..Limits::default() }, &[("PLAINTEXT", false), ("SASL", false)]);
+    let mut client = setup.client().await;
+    client.send(LATER, &[1]).await;
+    // Start to re-authenticate, which limits the size of requests again.
+    client.send(SHORT, &[9]).await;
+    setup.service.handled(2).await;
+    // Let the time for a login pass: wait until a client that connects now is closed.
+    assert_eq!(setup.client_of(1).await.response().await, None);
+    setup.service.release(1).await;
+    assert!(client.response().await.is_some());
+    assert!(client.echo(b"token").await);
 }

@@ -71,9 +71,10 @@ impl Service for Tester {
     /// The size limit of the next request.
     type Connection = Option<i32>;
 
-    fn connected(&self, _: PeerInfo) -> Option<i32> {
+    fn connected(&self, peer: PeerInfo) -> Option<i32> {
         self.connected.send_modify(|n| *n += 1);
-        None
+        // The server treats a connection with a size limit as not yet authenticated.
+        (&*peer.listener == "SASL").then_some(9)
     }
 
     fn request_max_bytes(&self, connection: &Option<i32>) -> Option<i32> {
