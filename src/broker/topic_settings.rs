@@ -97,3 +97,30 @@ fn compression_target(topic: &TopicConfig) -> TargetCompression {
     };
     TargetCompression::Codec { codec, level }
 }
+
+#[cfg(test)]
+mod tests {
+    use metadata::records::ConfigRecord;
+
+    use super::*;
+
+    #[test]
+    fn an_invalid_override_does_not_affect_the_others() {
+        let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
+        let mut image = Image::default();
+        // Apache Kafka 3 accepts this segment size.
+        for (name, value) in [("cleanup.policy", "compact"), ("min.insync.replicas", "2"), ("segment.bytes", "1000")] {
+            let record = ConfigRecord {
+                resource_type: metadata::ResourceType::TOPIC.0,
+                resource_name: "t".into(),
+                name: name.into(),
+                value: Some(value.into()),
+                ..Default::default()
+            };
+            image.replay(&record.into());
+        }
+        let topic = TopicSettings::of(&node, &image, "t");
+        assert!(topic.log.compact && !topic.log.delete);
+        assert_eq!(topic.min_insync_replicas, 2);
+    }
+}

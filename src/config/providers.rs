@@ -228,6 +228,14 @@ mod tests {
     }
 
     #[test]
+    fn errors_do_not_show_sensitive_values() {
+        for key in ["sasl.jaas.config", "listener.name.x.plain.sasl.jaas.config"] {
+            let error = resolved("1", &[(key, "user_a=secret user_b=${env:NOTHING}")]).unwrap_err();
+            assert!(error.contains(key) && error.contains("NOTHING") && !error.contains("secret"), "{error}");
+        }
+    }
+
+    #[test]
     fn missing_and_forbidden_values_are_errors() {
         for (value, more, named) in [
             ("${env:NOTHING}", &[][..], "x=${env:NOTHING}: the environment variable \"NOTHING\" is not set"),

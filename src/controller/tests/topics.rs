@@ -184,3 +184,24 @@ fn altering_the_configs_of_too_many_topics_is_a_policy_violation() {
     send(&mut script, "alter", Event::AlterConfigs(request));
     assert_eq!(script.text().matches("POLICY_VIOLATION").count(), 10_001);
 }
+
+#[test]
+fn a_config_from_an_older_kafka_does_not_prevent_changes() {
+    let mut script = cluster(1);
+    send(&mut script, "", create(vec![topic("t", 1, 1, 1)]));
+    let record = metadata::records::ConfigRecord {
+        resource_type: 2,
+        resource_name: "t".into(),
+        name: "message.format.version".into(),
+        value: Some("3.0".into()),
+        ..Default::default()
+    };
+    let (mut image, next) = (script.shard.latest().clone(), script.shard.next_offset());
+    image.replay(&record.into());
+    script.shard = machine::Shard::resume(empty_machine(), image, next);
+
+    send(&mut script, "", alter(2, "t", &[("retention.ms", 0, Some("5"))]));
+    assert_eq!(script.shard.latest().topic_config("t", "retention.ms"), Some("5"));
+    send(&mut script, "", alter(2, "t", &[("message.format.version", 0, Some("2.8"))]));
+    assert!(script.text().contains("Unknown topic config name"));
+}

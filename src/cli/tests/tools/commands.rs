@@ -1,6 +1,9 @@
 //! Special cases of individual commands.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
 
 /// Runs `ottla` with only these environment variables. Returns stdout if it succeeds, and all output if it fails.
 fn ottla(line: &str, variables: &[(&str, &str)]) -> Result<String, String> {
@@ -56,4 +59,44 @@ fn a_container_reads_the_jaas_file() {
     let variables = [("KAFKA_OPTS", "-Djava.security.auth.login.config=absent.conf"), ("KAFKA_NODE_ID", "x")];
     let error = ottla("container", &variables).unwrap_err();
     assert!(error.contains("KAFKA_OPTS: absent.conf"), "{error}");
+}
+
+#[test]
+fn a_container_finds_its_key_store_and_password_by_file_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let credentials = dir.path().join("credentials");
+    std::fs::write(&credentials, "secret\n").unwrap();
+    let variables = [
+        ("KAFKA_ADVERTISED_LISTENERS", "SSL://localhost:9093"),
+        ("KAFKA_SSL_KEYSTORE_FILENAME", "kafka.jks"),
+        ("KAFKA_SSL_KEYSTORE_CREDENTIALS", credentials.to_str().unwrap()),
+    ];
+    let printed = ottla("container --print", &variables).unwrap();
+    assert!(printed.contains("ssl.keystore.location=/etc/kafka/secrets/kafka.jks\n"), "{printed}");
+    assert!(printed.contains("ssl.keystore.password=secret\n"), "{printed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_signal_stops_a_broker_that_waits_for_its_controller() {
+    let dir = tempfile::tempdir().unwrap();
+    let controller = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let voters = format!("1@{}", controller.local_addr().unwrap());
+    let variables = [
+        ("KAFKA_PROCESS_ROLES", "broker"),
+        ("KAFKA_NODE_ID", "2"),
+        ("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:0"),
+        ("KAFKA_LOG_DIRS", dir.path().to_str().unwrap()),
+        ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+        ("KAFKA_CONTROLLER_QUORUM_VOTERS", voters.as_str()),
+        ("KAFKA_CONTROLLER_SOCKET_TIMEOUT_MS", "200"),
+        ("KAFKA_INITIAL_BROKER_REGISTRATION_TIMEOUT_MS", "4000"),
+    ];
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    let process = command.arg("container").env_clear().envs(variables).stderr(Stdio::piped()).spawn().unwrap();
+    // The broker installs its signal handlers before it connects to the controller.
+    let has_connected = host::task::timeout(Duration::from_secs(60), controller.accept()).await.is_ok();
+    drop(controller);
+    kill_process(Pid::from_child(&process), Signal::TERM).unwrap();
+    let log = String::from_utf8(process.wait_with_output().unwrap().stderr).unwrap();
+    assert!(has_connected && log.contains("stopped by SIGTERM during startup"), "{log}");
 }
