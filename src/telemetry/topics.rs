@@ -115,4 +115,14 @@ mod tests {
         metrics.of("a").bytes_in.add(1);
         assert_eq!(bytes(metrics.collect()).1, 13);
     }
+
+    #[test]
+    fn removed_topics_do_not_accumulate_without_scrapes() {
+        let metrics = BrokerTopicMetrics::default();
+        for number in 0..100 {
+            metrics.of(&format!("topic-{number}")).bytes_in.add(1);
+        }
+        assert_eq!(metrics.topics.lock().present.len(), 1);
+        assert_eq!(metrics.collect().1.bytes_in.get(), 100);
+    }
 }

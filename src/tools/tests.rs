@@ -2,9 +2,11 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
 
 use client::ChannelBuilder;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -107,4 +109,25 @@ async fn a_cluster_is_described_while_its_quorum_is_down() {
     queries::run(cluster, &["partition", "list"].map(str::to_owned)).await.unwrap();
     let reassigning = ["partition", "list", "--reassigning"].map(str::to_owned);
     assert!(queries::run(mock(&[-1], respond).await, &reassigning).await.is_err());
+}
+
+/// Responds like a cluster without a quorum, in which broker 2 is down but cannot be fenced.
+fn with_dead_broker(key: ApiKey, version: i16) -> Vec<u8> {
+    let code = ErrorCode::RequestTimedOut.code();
+    let broker = DescribeClusterBroker::default().with_broker_id(BrokerId(2));
+    match key {
+        ApiKey::DescribeQuorum => encode(&DescribeQuorumResponse::default().with_error_code(code), version),
+        ApiKey::DescribeCluster => encode(&DescribeClusterResponse::default().with_brokers(vec![broker]), version),
+        ApiKey::DescribeConfigs => encode(&topic_configs(ErrorCode::None), version),
+        key => panic!("unexpected request {key:?}"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_health_check_does_not_wait_for_a_dead_leader() {
+    let mut cluster = mock(&[2], with_dead_broker).await;
+    let health = host::task::timeout(Duration::from_secs(4), queries::health(&mut cluster, 90)).await;
+    let problems = health.expect("the dead leader should not be retried").unwrap().problems;
+    let subjects: Vec<&str> = problems.iter().map(|problem| problem.subject.as_str()).collect();
+    assert_eq!(subjects, ["quorum", "broker 2"]);
 }

@@ -153,3 +153,31 @@ fn long_client_strings_are_truncated_or_dropped() {
     let kept = telemetry.reports(Timestamp(0)).remove(0).info;
     assert_eq!((kept.software_name.len(), kept.software_version.len()), (200, 200));
 }
+
+/// Pushes encoded metrics, and returns the page that Prometheus would get.
+fn scrape_after_push(metrics: &[u8]) -> String {
+    let telemetry = subscribed("client_id=billing");
+    let subscription = telemetry.subscription(ID, info(), Timestamp(0)).unwrap();
+    assert_eq!(telemetry.push(ID, info(), push(&subscription, &payload(metrics)), Timestamp(0)), Ok(()));
+    let mut page = Page::default();
+    telemetry.write(&mut page, Timestamp(0));
+    page.into_text()
+}
+
+#[test]
+fn labels_that_prometheus_reserves_are_dropped() {
+    let points = field(1, &point(1.0, &["__name__", "..name..", "node"]));
+    let text = scrape_after_push(&field(2, &[field(1, b"x"), field(5, &points)].concat()));
+    assert!(text.contains("node=") && !text.contains("__name__"), "{text}");
+}
+
+#[test]
+fn a_name_that_is_pushed_with_two_types_is_declared_once() {
+    let points = field(1, &point(1.0, &[]));
+    let gauge = [field(1, b"x.total"), field(5, &points)].concat();
+    // The two trailing bytes set `is_monotonic` (field 3), which makes the sum a counter.
+    let sum = [points, vec![3 << 3, 1]].concat();
+    let counter = [field(1, b"x.total"), field(7, &sum)].concat();
+    let text = scrape_after_push(&[field(2, &gauge), field(2, &counter)].concat());
+    assert_eq!(text.matches("# TYPE client_x_total").count(), 1, "{text}");
+}
