@@ -168,9 +168,14 @@ impl Log {
         self.config.load_full()
     }
 
-    /// Replaces the configuration. Takes effect with the next append or retention check.
+    /// Replaces the configuration. Takes effect with the next append or retention check. Switching compaction off
+    /// aborts a running compaction, so that it removes no more records.
     pub fn set_config(&self, config: LogConfig) {
-        self.config.store(Arc::new(config));
+        let compact = config.compact;
+        let before = self.config.swap(Arc::new(config));
+        if before.compact && !compact {
+            self.abort_cleaning();
+        }
     }
 
     /// The log start offset.

@@ -5,7 +5,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use rustix::fs::{Advice, FallocateFlags, FlockOperation};
+use rustix::fs::{Advice, FlockOperation};
 use rustix::io::{Errno, ReadWriteFlags};
 
 use model::Timestamp;
@@ -135,20 +135,10 @@ impl File {
         self.0.set_modified(std::time::UNIX_EPOCH + since)
     }
 
-    /// Reserves disk space up to a length and extends the file to it (`log.preallocate`); never truncates it. On a file
-    /// system that cannot reserve space, the file becomes sparse.
+    /// Extends the file to a length (`log.preallocate`); never truncates it. The file is sparse, as in Kafka: reserving
+    /// a whole segment for every partition could fill the disk with empty logs.
     pub fn allocate(&self, len: u64) -> io::Result<()> {
-        loop {
-            match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, len) {
-                Ok(()) => {
-                    record(|| Change::Length(&self.0, self.len().unwrap_or(len)));
-                    return Ok(());
-                }
-                Err(Errno::INTR) => {}
-                Err(Errno::OPNOTSUPP | Errno::NOSYS) => return self.set_len(len.max(self.len()?)),
-                Err(error) => return Err(error.into()),
-            }
-        }
+        self.set_len(len.max(self.len()?))
     }
 
     /// Locks the file for this handle until it is closed; returns false if another handle or process holds the lock.

@@ -57,6 +57,11 @@ impl DirCheckpoints {
         Ok(())
     }
 
+    /// Returns whether a recovery point of the log is on disk.
+    pub fn has_recovery_point(&self, at: &TopicPartition) -> bool {
+        self.on_disk.lock().get(RECOVERY_POINT).is_some_and(|offsets| offsets.contains_key(at))
+    }
+
     /// Writes the recovery point of one log, unless the file already contains it.
     pub fn set_recovery_point(&self, at: &TopicPartition, offset: impl FnOnce() -> Offset) -> io::Result<()> {
         let mut on_disk = self.on_disk.lock();

@@ -221,8 +221,8 @@ impl Log {
         self.uncleanable.store(true, Ordering::Release);
     }
 
-    /// Starts compacting `range`, the result of [`Log::cleanable`]; `None` if a compaction is running or paused, or the
-    /// log was truncated meanwhile.
+    /// Starts compacting `range`, the result of [`Log::cleanable`]; `None` if a compaction is running, paused or
+    /// switched off, or the log was truncated meanwhile.
     pub fn begin_cleaning(
         self: &Arc<Self>,
         range: CleanableRange,
@@ -233,8 +233,8 @@ impl Log {
             return None;
         }
         let generation = range.generation;
-        // Give up if a pause or truncation has already happened. A later one bumps the generation, which `step` checks.
-        if self.cleaning_paused.load(Ordering::Acquire) || self.is_aborted(generation) {
+        // Give up after a policy change, pause or truncation. A later one bumps the generation, which `step` checks.
+        if !self.config().compact || self.cleaning_paused.load(Ordering::Acquire) || self.is_aborted(generation) {
             self.cleaning.store(false, Ordering::Release);
             return None;
         }

@@ -37,7 +37,7 @@ pub struct LogConfig {
     /// `delete.retention.ms`: keep tombstones and transaction markers for this time after the first compaction that
     /// reads them.
     pub delete_retention_ms: i64,
-    /// `preallocate`: allocate the whole segment on disk when it is created.
+    /// `preallocate`: create each segment as a sparse file of `segment.bytes`.
     pub preallocate: bool,
     /// `producer.id.expiration.ms`, a broker configuration: expire producers that have been idle for this long.
     pub producer_expiration_ms: i64,

@@ -55,6 +55,13 @@ impl OpenOptions {
             checkpoints: None,
         }
     }
+
+    /// Returns true for a compacted log that has no recovery point on disk, for example because it was moved here by
+    /// hand or restored from a backup. Any offset gap in such a log may be the result of compaction.
+    pub(super) fn is_compacted_without_checkpoint(&self) -> bool {
+        let Some((checkpoints, at)) = &self.checkpoints else { return false };
+        self.config.compact && !checkpoints.has_recovery_point(at)
+    }
 }
 
 impl Log {
@@ -71,7 +78,14 @@ impl Log {
         let topic_id = claim(&options)?;
         let partition_dir = Arc::new(PartitionDir::new(options.dir.clone()));
         let loaded = LogLoader::new(&options, &partition_dir, now).load()?;
-        Ok(Self::assemble(options, partition_dir, topic_id, loaded, now))
+        let may_have_gaps = options.is_compacted_without_checkpoint();
+        let log = Self::assemble(options, partition_dir, topic_id, loaded, now);
+        if may_have_gaps {
+            // Move the recovery point past the gaps before it is first checkpointed. Otherwise the next recovery would
+            // mistake them for lost records.
+            log.flush_sealed()?;
+        }
+        Ok(log)
     }
 
     /// Creates an empty log, without looking for existing files. If the directory exists already, the log is opened

@@ -88,6 +88,10 @@ impl Log {
                 let _writer = self.writer.lock();
                 read()
             }
+            // The files of a deleted log are gone, which must not be reported as a disk failure.
+            Err(ReadError::Storage(StorageError::Io(_))) if self.writer.lock().closed => {
+                Err(StorageError::Closed.into())
+            }
             read => read,
         }
     }

@@ -262,7 +262,7 @@ impl<'a> LogLoader<'a> {
     fn is_after_lost_records(&self, base: Offset) -> bool {
         let OpenOptions { recovery_point, log_start, cleaner_checkpoint, .. } = self.options;
         let safe = (*recovery_point).max(*log_start).max(cleaner_checkpoint.unwrap_or(Offset(0)));
-        base > safe && self.dense_end.is_some_and(|end| base > end)
+        base > safe && self.dense_end.is_some_and(|end| base > end) && !self.options.is_compacted_without_checkpoint()
     }
 
     /// Returns the log end offset. Creates the first segment if there is none.

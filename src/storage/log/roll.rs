@@ -65,6 +65,15 @@ impl Log {
             self.apply_checkpoint_limits()?;
         }
         let config = self.config.load();
+        // Recovery detects a lost segment tail in a compacted log only if the log has a recovery point on disk. So
+        // write one before the first roll, unless the periodic checkpoint already has.
+        if config.compact
+            && self.segment_count() == 1
+            && let Some((checkpoints, at)) = &self.checkpoints
+            && !checkpoints.has_recovery_point(at)
+        {
+            checkpoints.set_recovery_point(at, || self.recovery_checkpoint())?;
+        }
         old.complete_indexes()?;
         old.trim()?;
         let allocate = config.preallocate.then_some(config.segment_bytes);

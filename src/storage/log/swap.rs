@@ -12,7 +12,7 @@ use super::{Log, StorageError};
 
 impl Log {
     /// Returns the cleaning generation, which increases when the log is truncated, moved, closed or deleted, or
-    /// compaction is paused. A compaction aborts if the generation has changed since it started.
+    /// compaction is paused or switched off. A compaction aborts if the generation has changed since it started.
     pub(super) fn cleaning_generation(&self) -> u64 {
         self.cleaning_generation.load(Ordering::Acquire)
     }

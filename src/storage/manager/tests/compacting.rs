@@ -205,3 +205,15 @@ fn a_compacted_log_keeps_its_records_when_it_is_moved_to_a_new_disk_by_hand() {
         assert!(logs.dirs().all(|dir| logs.write_checkpoints(dir)));
     }
 }
+
+#[test]
+fn a_lost_segment_tail_is_detected_in_a_new_compacted_log() {
+    let root = tempfile::tempdir().unwrap();
+    let logs = open(root.path(), 1);
+    let path = filled(&logs, "t", 3, compacted(false)).dir().join("00000000000000000000.log");
+    drop(logs);
+    host::fs::File::open_rw(path).unwrap().set_len(0).unwrap();
+    let logs = LogManager::open(config(root.path(), 1), now()).unwrap();
+    logs.load(|_| compacted(false), |_, _| false, |_| None, now()).unwrap();
+    assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(0));
+}
