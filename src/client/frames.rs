@@ -1,11 +1,12 @@
 //! The two halves of a connection, which send and receive length-prefixed frames.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use host::clock::Instant;
+use host::clock::{Instant, monotonic};
 use host::net::{SocketOptions, Stream};
 use telemetry::ChannelMetrics;
 
@@ -65,18 +66,29 @@ pub async fn open(
 ) -> io::Result<(RequestSender, ResponseReceiver, Option<Instant>)> {
     let options = SocketOptions { receive_buffer_bytes, send_buffer_bytes: -1, ..SocketOptions::default() };
     let connect = async {
-        let mut last = None;
-        for address in host::net::resolve(host, port).await? {
-            match Stream::connect(address, options).await {
-                Ok(stream) => return channel.build(stream, host).await,
-                Err(error) => last = Some(error),
-            }
-        }
-        Err(last.unwrap_or_else(|| io::ErrorKind::NotFound.into()))
+        let addresses = host::net::resolve(host, port).await?;
+        let stream = connect_to_any(addresses, deadline, move |address| Stream::connect(address, options)).await?;
+        channel.build(stream, host).await
     };
     host::task::timeout_at(deadline, connect)
         .await
         .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: connection timed out")))?
+}
+
+/// Tries the addresses in turn. Each but the last gets half of the time left until `deadline`, so that an address that
+/// drops packets does not keep the others from being tried. The caller must enforce the deadline itself.
+pub(crate) async fn connect_to_any<T, F: Future<Output = io::Result<T>>>(
+    mut addresses: Vec<SocketAddr>,
+    deadline: Instant,
+    connect: impl Fn(SocketAddr) -> F,
+) -> io::Result<T> {
+    let Some(last) = addresses.pop() else { return Err(io::ErrorKind::NotFound.into()) };
+    for address in addresses {
+        if let Ok(Ok(stream)) = host::task::timeout(deadline.duration_since(monotonic()) / 2, connect(address)).await {
+            return Ok(stream);
+        }
+    }
+    connect(last).await
 }
 
 impl RequestSender {

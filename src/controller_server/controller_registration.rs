@@ -48,11 +48,11 @@ async fn register(
     incarnation: Uuid,
     request: ControllerRegistrationRequest,
 ) {
-    controllers.until_applied(may_register).await;
     let is_registered = |image: &Image| {
         image.controllers.get(&node_id).is_some_and(|registered| registered.incarnation_id == incarnation)
     };
     loop {
+        controllers.until_applied(may_register).await;
         match controllers.call(request.clone()).await.map(|response| ErrorCode::from_code(response.error_code)) {
             Ok(Some(ErrorCode::None)) => break,
             failed => tracing::debug!(response = ?failed, "ControllerRegistration failed; it is retried"),
@@ -62,8 +62,12 @@ async fn register(
     controllers.until_applied(is_registered).await;
 }
 
+/// Returns false if the metadata version is known to be too old for registrations.
+///
+/// A controller that has lost its log must not wait for metadata. The leader notices the loss only when it replicates
+/// its next record, and in an idle cluster that record is this registration.
 fn may_register(image: &Image) -> bool {
-    image.metadata_version().is_some_and(MetadataVersion::has_controller_registration)
+    image.metadata_version().is_none_or(MetadataVersion::has_controller_registration)
 }
 
 fn request(node_id: NodeId, incarnation: Uuid, endpoints: Vec<ControllerEndpoint>) -> ControllerRegistrationRequest {

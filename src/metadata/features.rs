@@ -2,7 +2,7 @@
 
 use crate::MetadataVersion;
 
-/// A feature and its supported levels. A new cluster starts with the highest level.
+/// A feature and its supported levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Feature {
     /// The name, such as `metadata.version`.
@@ -11,6 +11,8 @@ pub struct Feature {
     pub min: i16,
     /// The highest supported level.
     pub max: i16,
+    /// The `metadata.version` from which a new cluster starts with the highest level. Below it, the default is 0.
+    pub default_since: i16,
 }
 
 impl Feature {
@@ -20,8 +22,8 @@ impl Feature {
     }
 }
 
-const fn feature(name: &'static str, min: i16, max: i16) -> Feature {
-    Feature { name, min, max }
+const fn feature(name: &'static str, min: i16, max: i16, default_since: i16) -> Feature {
+    Feature { name, min, max, default_since }
 }
 
 /// Eligible leader replicas (KIP-966).
@@ -32,11 +34,11 @@ pub const KRAFT_VERSION: &str = "kraft.version";
 
 /// All supported features. `metadata.version` is the first, as in Kafka's bootstrap records.
 pub const SUPPORTED: &[Feature] = &[
-    feature(MetadataVersion::FEATURE, MetadataVersion::MINIMUM.0, MetadataVersion::LATEST.0),
-    feature(ELR_VERSION, 0, 1),
-    feature("group.version", 0, 1),
-    feature(KRAFT_VERSION, 0, 1),
-    feature("share.version", 0, 1),
-    feature("streams.version", 0, 1),
-    feature("transaction.version", 0, 2),
+    feature(MetadataVersion::FEATURE, MetadataVersion::MINIMUM.0, MetadataVersion::LATEST.0, 0),
+    feature(ELR_VERSION, 0, 1, 26),
+    feature("group.version", 0, 1, 22),
+    feature(KRAFT_VERSION, 0, 1, 21),
+    feature("share.version", 0, 1, 28),
+    feature("streams.version", 0, 1, 29),
+    feature("transaction.version", 0, 2, 24),
 ];

@@ -13,8 +13,8 @@ pub(crate) struct Unsupported {
     pub(crate) known: Option<(i16, i16)>,
 }
 
-/// Returns the bootstrap records of a new cluster. Each feature gets its requested level, or else the highest supported
-/// one.
+/// Returns the bootstrap records of a new cluster. Each feature gets its requested level, or else its default for the
+/// requested metadata version.
 pub(crate) fn bootstrap(requested: &[(String, i16)]) -> Result<Vec<Record>, Unsupported> {
     for (name, level) in requested {
         let known = SUPPORTED.iter().find(|f| f.name == name).map(|f| (f.min, f.max));
@@ -22,7 +22,9 @@ pub(crate) fn bootstrap(requested: &[(String, i16)]) -> Result<Vec<Record>, Unsu
             return Err(Unsupported { feature: name.clone(), level: *level, known });
         }
     }
-    let level = |f: &Feature| requested.iter().rfind(|(name, _)| name == f.name).map_or(f.max, |(_, level)| *level);
+    let requested_level = |feature: &str| requested.iter().rfind(|(name, _)| name == feature).map(|(_, level)| *level);
+    let version = requested_level(MetadataVersion::FEATURE).unwrap_or(MetadataVersion::LATEST.0);
+    let level = |f: &Feature| requested_level(f.name).unwrap_or(if version >= f.default_since { f.max } else { 0 });
     // Skip features at level 0, because a missing record already means level 0 (`BootstrapMetadata.fromVersions`). Also
     // skip `kraft.version`, which is stored in a control record.
     let chosen =

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use metadata::Record;
+use metadata::features::ELR_VERSION;
 use metadata::records::UserScramCredentialRecord;
 use model::{ClusterId, DirectoryId, NodeId, Timestamp};
 use storage::meta_properties::{self, MetaProperties, MetaPropertiesError};
@@ -55,6 +56,9 @@ pub enum FormatError {
     /// The metadata version does not support SCRAM credentials.
     #[error("SCRAM is only supported in metadata.version 3.5-IV2 or later.")]
     NoScram,
+    /// The metadata version does not support eligible leader replicas.
+    #[error("eligible.leader.replicas.version could not be set to 1 because it depends on metadata.version level 23")]
+    NoEligibleLeaderReplicas,
     /// A directory is already formatted.
     #[error(
         "Log directory {} is already formatted. Use --ignore-formatted to ignore this directory and format the others.",
@@ -131,6 +135,9 @@ pub fn format(what: &Format, now: Timestamp) -> Result<Vec<String>, FormatError>
     let version = features::metadata_version(&records);
     if !what.credentials.is_empty() && !version.has_scram() {
         return Err(FormatError::NoScram);
+    }
+    if features::level_of(&records, ELR_VERSION).is_some() && !version.has_eligible_leader_replicas() {
+        return Err(FormatError::NoEligibleLeaderReplicas);
     }
     records.extend(what.credentials.iter().cloned().map(Record::from));
     let encode = |record: &Record| record.encode(version).map_err(|e| FormatError::Encode(e.to_string()));

@@ -87,6 +87,9 @@ pub enum StartError {
     /// The voters are not configured.
     #[error("no voters are known: set controller.quorum.voters, or format the directory with --standalone")]
     NoVoters,
+    /// The metadata log names another voter whose address is not configured.
+    #[error("voter {0} is missing from controller.quorum.voters: list all voters there, even for a dynamic quorum")]
+    NoAddress(NodeId),
     /// The cluster uses a feature level from a newer Apache Kafka release.
     #[error(
         "{feature} is at level {level}, and this version of Ottla supports it up to level {max}: format the directory \
@@ -429,6 +432,10 @@ fn check_voters(config: &QuorumConfig, found: DirectoryId, kraft_state: &KraftSt
     let expected = own.directory_id;
     if expected != found && !expected.is_zero() {
         return Err(StartError::OtherDirectory { node, expected, found });
+    }
+    // Voters connect to each other only at configured addresses, not at those in the metadata log.
+    if let Some(other) = ids.iter().copied().find(|id| *id != node && !config.static_voters.contains(id)) {
+        return Err(StartError::NoAddress(other));
     }
     let endpoints = config.endpoints.clone();
     *own = Voter { id: node, directory_id: found, endpoints, kraft_versions: KRAFT_VERSIONS };

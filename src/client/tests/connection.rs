@@ -113,3 +113,17 @@ async fn the_idle_timeout_expires_for_a_silent_peer_but_not_for_a_slow_one() {
     let silent = connection.call_with_idle_timeout(&request, second * 3 / 2).await;
     assert_eq!(silent.unwrap_err().kind(), ErrorKind::TimedOut);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_address_that_drops_packets_leaves_time_for_the_next() {
+    let [silent, alive] = [1, 2].map(|host: u8| std::net::SocketAddr::from(([10, 0, 0, host], 9093)));
+    let connect = |address: std::net::SocketAddr| async move {
+        if address == silent {
+            std::future::pending::<()>().await;
+        }
+        std::io::Result::Ok(address)
+    };
+    let deadline = far();
+    let connected = crate::frames::connect_to_any(vec![silent, alive], deadline, connect);
+    assert_eq!(host::task::timeout_at(deadline, connected).await.unwrap().unwrap(), alive);
+}
