@@ -53,8 +53,8 @@ pub struct RuntimeConfig {
 
 /// State shared by all coordinators of a topic.
 pub struct Runtime<M: CoordinatorShard> {
-    /// Returns the state machine for a partition, given the largest batch in bytes that it may write.
-    make: Box<dyn Fn(usize) -> M + Send + Sync>,
+    /// Returns the state machine for a partition.
+    make: Box<dyn Fn() -> M + Send + Sync>,
     config: RuntimeConfig,
     /// Limits concurrent loads to one per CPU: each needs a buffer and a CPU, so more would be no faster.
     loads: Semaphore,
@@ -63,12 +63,8 @@ pub struct Runtime<M: CoordinatorShard> {
 }
 
 impl<M: CoordinatorShard> Runtime<M> {
-    /// Creates the shared state; `make` builds a partition's state machine, given its maximum batch size in bytes.
-    pub fn new(
-        config: RuntimeConfig,
-        services: M::Services,
-        make: impl Fn(usize) -> M + Send + Sync + 'static,
-    ) -> Self {
+    /// Creates the shared state; `make` builds a partition's state machine.
+    pub fn new(config: RuntimeConfig, services: M::Services, make: impl Fn() -> M + Send + Sync + 'static) -> Self {
         let loads = Semaphore::new(host::limits::processors());
         Self { make: Box::new(make), config, loads, services: Arc::new(services) }
     }

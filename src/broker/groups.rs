@@ -48,7 +48,7 @@ impl GroupCoordinators {
         };
         let settings = settings(config);
         let assignors = settings.consumer.assignors.clone();
-        let make = move |max_batch_bytes| Groups::new(Settings { max_batch_bytes, ..settings.clone() });
+        let make = move || Groups::new(settings.clone());
         let runtime = RuntimeConfig {
             compression,
             load_buffer: usize::try_from(config.groups.offsets_load_buffer_size).unwrap_or_default(),

@@ -42,7 +42,7 @@ impl TransactionCoordinators {
             commit_timeout_ms: COMMIT_TIMEOUT_MS,
         };
         let services = Services { markers: MarkerSender::default(), node };
-        let runtime = Runtime::new(runtime, services, |_| Transactions::new(Settings::default()));
+        let runtime = Runtime::new(runtime, services, || Transactions::new(Settings::default()));
         Self { shards: Coordinators::new(runtime), settings: Arc::default() }
     }
 

@@ -93,6 +93,11 @@ impl Groups {
         }
     }
 
+    /// Applies the current `max.message.bytes` of the offsets topic.
+    pub fn set_max_batch_bytes(&mut self, bytes: usize) {
+        self.settings.max_batch_bytes = bytes;
+    }
+
     /// Returns when the next [`Event::Tick`] is due, if no other event comes first. Any event can change the deadline.
     /// If it is in the past, a tick is due immediately.
     pub fn next_deadline(&self) -> Option<Timestamp> {

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use host::clock;
 use machine::{Clocks, Shard};
-use model::{ErrorCode, LeaderEpoch, Timestamp};
+use model::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
@@ -54,7 +54,7 @@ pub struct Coordinator<M: CoordinatorShard> {
     core: Mutex<Core<M>>,
     backlog: Backlog<M>,
     last_token: AtomicU64,
-    /// True when the leadership has ended.
+    /// True once [`Coordinator::resign`] was called.
     resigned: AtomicBool,
     /// Notified when the next deadline moves earlier, when the coordinator has to load again, and when it resigns.
     wakeup: Notify,
@@ -94,7 +94,7 @@ enum Phase {
 impl<M: CoordinatorShard> Coordinator<M> {
     /// Creates a coordinator that responds with COORDINATOR_LOAD_IN_PROGRESS until it is loaded.
     pub(super) fn new(runtime: Arc<Runtime<M>>, partition: Arc<Partition>, epoch: LeaderEpoch) -> Arc<Self> {
-        let machine = (runtime.make)(partition.rules.load().max_message_bytes);
+        let machine = (runtime.make)();
         let core = Core {
             shard: Shard::new(machine),
             phase: Phase::Loading,
@@ -153,8 +153,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 false
             }
             Ok(LoadedLog { state, end, uncommitted }) => {
-                let machine = (self.runtime.make)(self.partition.rules.load().max_message_bytes);
-                let high_watermark = self.partition.log().high_watermark();
+                let machine = (self.runtime.make)();
+                let high_watermark = self.high_watermark();
                 core.shard = Shard::resume(machine, state, end).with_uncommitted(high_watermark, uncommitted);
                 core.phase = Phase::Serving;
                 core.deadlines_queued = false;
@@ -214,8 +214,18 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
+    /// Returns true once the leadership has ended. The partition enters its next leader epoch some time before the
+    /// metadata publisher calls [`Coordinator::resign`].
     pub(super) fn has_resigned(&self) -> bool {
-        self.resigned.load(Ordering::Acquire)
+        self.resigned.load(Ordering::Acquire) || self.partition.leader_epoch() != self.epoch
+    }
+
+    /// Returns the partition's high watermark, or 0 once the leadership has ended. A follower's high watermark must not
+    /// release any reply: the new leader may have other records at the offsets that this coordinator wrote.
+    fn high_watermark(&self) -> Offset {
+        // Read the offset before checking the leadership, which could otherwise end between the two steps.
+        let high_watermark = self.partition.log().high_watermark();
+        if self.has_resigned() { Offset(0) } else { high_watermark }
     }
 
     /// Locks the state machine if it is idle and the event is cheap; otherwise returns `None`, and the caller must
@@ -276,9 +286,10 @@ impl<M: CoordinatorShard> Coordinator<M> {
     fn handle_event(self: &Arc<Self>, core: &mut Core<M>, event: M::Event) {
         let (steady, wall) = clock::steady_and_wall();
         let check = M::transaction_check(&event);
+        core.shard.machine_mut().set_max_batch_bytes(self.partition.rules.load().max_message_bytes);
         let written = core.shard.on_event_written(Clocks { steady, wall }, event, |append| {
             core.writer.append::<M>(&self.partition, append, check, wall)?;
-            Ok(self.partition.log().high_watermark())
+            Ok(self.high_watermark())
         });
         match written {
             Ok(effects) => self.apply_effects(core, effects, Ok(())),
@@ -327,7 +338,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
 
     /// Reports the high watermark to the state machine and sends the replies whose records are now committed.
     fn on_committed(self: &Arc<Self>, core: &mut Core<M>) {
-        let effects = core.shard.on_committed(self.partition.log().high_watermark());
+        let effects = core.shard.on_committed(self.high_watermark());
         self.apply_effects(core, effects, Ok(()));
     }
 

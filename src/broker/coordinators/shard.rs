@@ -70,6 +70,10 @@ pub trait CoordinatorShard:
         TransactionCheck::EpochOnly
     }
 
+    /// Sets the size of the largest batch that the topic accepts. Called before each event, because `max.message.bytes`
+    /// can change at any time.
+    fn set_max_batch_bytes(&mut self, _: usize) {}
+
     /// Returns true if processing an event may take more than a few microseconds, so that it must not run on a network
     /// thread.
     fn is_heavy(&self, state: &Self::State, event: &Self::Event) -> bool;

@@ -178,7 +178,7 @@ fn runtime(gate: &Gate) -> Runtime<Sum> {
 fn runtime_with(gate: &Gate, commit_timeout_ms: i64) -> Runtime<Sum> {
     let gate = gate.clone();
     let config = RuntimeConfig { compression: Compression::None, load_buffer: 1 << 20, commit_timeout_ms };
-    Runtime::new(config, (), move |_| Sum { parked: vec![], ticks: None, gate: gate.clone() })
+    Runtime::new(config, (), move || Sum { parked: vec![], ticks: None, gate: gate.clone() })
 }
 
 /// Starts to load a coordinator, whose first event adds 30 if `bonus` is set.

@@ -65,6 +65,10 @@ impl CoordinatorShard for Groups {
         }
     }
 
+    fn set_max_batch_bytes(&mut self, bytes: usize) {
+        Groups::set_max_batch_bytes(self, bytes);
+    }
+
     fn is_heavy(&self, state: &State, event: &Event) -> bool {
         Groups::is_heavy(self, state, event)
     }

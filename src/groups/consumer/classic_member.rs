@@ -73,7 +73,8 @@ impl Groups {
         self.start_session(now, &id, &member);
         // Only ConsumerGroupHeartbeat and JoinGroup compute a target assignment. If all members are classic, one of
         // them has to rejoin to trigger the computation, so ask this one.
-        let needs_target = group.classic_members() == group.len() && self.is_target_due(wall, &request.group, group);
+        let needs_target = group.classic_members() == group.len()
+            && (self.is_target_due(wall, &request.group, group) || self.have_topics_changed(&id, group));
         let must_rejoin = needs_target
             || member.epoch < group.assignment_epoch
             || match member.state {

@@ -8,8 +8,8 @@ use super::hash::{group_hash, topic_hash};
 use super::member::Member;
 use super::records::Draft;
 use super::{ApiError, pattern};
-use crate::Groups;
 use crate::history::{NO_MEMBER, STATIC_MEMBER_RETURNED, event, with_reason, with_topics};
+use crate::{GroupId, Groups};
 
 /// The minimum time between two refreshes of a group's regular expressions, in milliseconds.
 const REFRESH_AT_MOST_EVERY_MS: i64 = 10_000;
@@ -118,6 +118,19 @@ impl Groups {
             }
             draft.write_epoch(draft.group.epoch.saturating_add(1), hash);
         }
+    }
+
+    /// Returns true if the metadata of the subscribed topics has changed since the group epoch was last bumped.
+    pub(crate) fn have_topics_changed(&mut self, id: &GroupId, group: &ConsumerGroup) -> bool {
+        if !self.consumer.must_check_topics(id, &self.cluster) {
+            return false;
+        }
+        let changed = self.metadata_hash(group) != group.metadata_hash;
+        // Leave changed topics unmarked, so that the next join checks them again and bumps the group epoch.
+        if !changed {
+            self.consumer.mark_topics_checked(id, &self.cluster);
+        }
+        changed
     }
 
     /// Returns the metadata hash of the subscribed topics that exist (KIP-1101). Topic hashes are cached until topics
