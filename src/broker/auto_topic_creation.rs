@@ -9,12 +9,13 @@ use config::NodeConfig;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use model::{ErrorCode, TopicName};
+use wire::Context;
 
 use crate::node::Node;
 use crate::text::{text, topic_name};
 
 /// The CreateTopics entry for `name`: an internal topic has its own partition count, replication factor and
-/// configuration; other topics get this broker's defaults.
+/// configuration. Other topics get the defaults that are set on this broker, or else the controller's (KIP-1211).
 fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
     let (partitions, replication_factor, configs): (i32, i16, Vec<(&str, String)>) = match name.as_str() {
         "__consumer_offsets" => (
@@ -38,7 +39,10 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
             ],
         ),
         _ => {
-            (config.topics.num_partitions, i16::try_from(config.topics.default_replication_factor).unwrap_or(1), vec![])
+            // In CreateTopics, -1 stands for the controller's default.
+            let if_set = |key: &str, value: i32| if config.settings().contains_key(key) { value } else { -1 };
+            let replicas = if_set("default.replication.factor", config.topics.default_replication_factor);
+            (if_set("num.partitions", config.topics.num_partitions), i16::try_from(replicas).unwrap_or(1), vec![])
         }
     };
     let configs = configs
@@ -53,8 +57,8 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
 
 /// Creates topics in one request to the controller, so that the controller's limit on new partitions applies to their
 /// total. Waits until the topics appear in this broker's metadata, and returns the error of each topic that could not
-/// be created.
-pub async fn auto_create(node: &Node, names: &[TopicName]) -> BTreeMap<TopicName, ErrorCode> {
+/// be created. With a `client`, the new partitions count against its `controller_mutation_rate` quota.
+pub async fn auto_create(node: &Node, names: &[TopicName], client: Option<&Context>) -> BTreeMap<TopicName, ErrorCode> {
     if names.is_empty() {
         return BTreeMap::new();
     }
@@ -62,15 +66,21 @@ pub async fn auto_create(node: &Node, names: &[TopicName]) -> BTreeMap<TopicName
     let timeout_ms = node.config().server.request_timeout_ms;
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
     let all = |error: ErrorCode| names.iter().map(|name| (name.clone(), error)).collect();
-    let Ok(created) = node.controllers.call(request).await else { return all(ErrorCode::UnknownTopicOrPartition) };
+    let created = match client {
+        // Boxed to keep the future of other requests small.
+        Some(client) => Box::pin(node.controllers.call_for(client, request)).await,
+        None => node.controllers.call(request).await.ok(),
+    };
+    let Some(created) = created else { return all(ErrorCode::UnknownTopicOrPartition) };
     let mut errors: BTreeMap<TopicName, ErrorCode> = all(ErrorCode::UnknownServerError);
     for topic in created.topics {
         let name = TopicName::from(topic.name.as_str());
         match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(errors.remove(&name)),
             // INVALID_REQUEST means that the name is reserved (`__cluster_metadata`), and NOT_CONTROLLER that the
-            // controller has changed. In both cases, report the topic as unknown.
-            ErrorCode::InvalidRequest | ErrorCode::NotController => {
+            // controller has changed. Clients do not expect any of these errors in Metadata, so report the topic as
+            // unknown.
+            ErrorCode::InvalidRequest | ErrorCode::NotController | ErrorCode::ThrottlingQuotaExceeded => {
                 errors.insert(name, ErrorCode::UnknownTopicOrPartition);
             }
             error => drop(errors.insert(name, error)),

@@ -399,7 +399,7 @@ impl Node {
 
     /// Creates a missing topic, as [`auto_create`](crate::auto_topic_creation::auto_create) does for several.
     pub async fn auto_create(&self, name: &TopicName) -> Result<(), ErrorCode> {
-        let refused = crate::auto_topic_creation::auto_create(self, std::slice::from_ref(name)).await;
+        let refused = crate::auto_topic_creation::auto_create(self, std::slice::from_ref(name), None).await;
         refused.into_values().next().map_or(Ok(()), Err)
     }
 }

@@ -1,7 +1,8 @@
 //! The channel to the active controller (`NodeToControllerChannelManager`, `ForwardingManager`). If this node is the
 //! active controller, a request is a function call. Otherwise it is sent to the active controller's listener.
 //!
-//! - [`Controllers::call`] sends a request that originates on this node.
+//! - [`Controllers::call`] sends a request that originates on this node; [`Controllers::call_for`] does so on behalf
+//!   of a client.
 //! - [`Controllers::forward`] forwards a client's request in an Envelope (KIP-590) and returns the controller's
 //!   response.
 //! - [`Controllers::until_applied`] and [`Controllers::until_published`] wait for metadata on this node.
@@ -24,6 +25,7 @@ use metadata::Image;
 use model::{ErrorCode, NodeId, Offset};
 use quorum::{AppliedImage, Status};
 use requests::FileSlice;
+use requests::own_requests::{api_of, handle_with};
 use tokio::sync::{Semaphore, watch};
 use wire::client::{ClientRequest, decode_forwarded_response, encode_forwarded_request};
 use wire::{Chunk, Context, Handle, HandlerResponse, forwarded_throttle_time};
@@ -105,8 +107,8 @@ enum Route {
 
 /// Result of forwarding a client's request.
 enum ForwardResult {
-    /// Not forwarded: this node's own controller handles the request.
-    Local,
+    /// Not forwarded: this node's own controller handles the request, with this context.
+    Local(Context),
     /// The response, without its length field.
     Response(Bytes),
 }
@@ -143,6 +145,25 @@ impl Controllers {
             },
             Route::Unknown => Err(ControllerError::Unknown),
         }
+    }
+
+    /// As [`Controllers::call`], but the ACLs and quotas of `client` apply. Returns `None` if there is no response.
+    pub async fn call_for<R: ClientRequest>(&self, client: &Context, request: R) -> Option<R::Response>
+    where
+        ControllerNode: Handle<R>,
+    {
+        let context = client.with_api(api_of::<R>()?);
+        let forwarded = match self.route() {
+            Route::Local => return handle_with(&*self.local, &context, request).await,
+            Route::Remote(address) => tokio::select! {
+                biased;
+                forwarded = self.send_envelope(&context, &request, &address) => forwarded,
+                () = self.resigned(&address) => Ok(None),
+            },
+            Route::Unknown => return None,
+        };
+        let Ok(Some(ForwardResult::Response(response))) = forwarded else { return None };
+        decode_forwarded_response::<R>(&context, response).ok()
     }
 
     /// Waits until the metadata applied on this node satisfies a condition.
@@ -201,8 +222,8 @@ impl Controllers {
         ControllerNode: Handle<R>,
     {
         match self.forward_to_remote(context, &request).await {
-            ForwardResult::Local => {
-                let response = self.local.handle(context, request).await;
+            ForwardResult::Local(context) => {
+                let response = self.local.handle(&context, request).await;
                 self.until_caught_up().await;
                 response
             }
@@ -222,7 +243,7 @@ impl Controllers {
         ControllerNode: Handle<R>,
     {
         match self.forward_to_remote(context, &request).await {
-            ForwardResult::Local => match self.local.handle(context, request).await {
+            ForwardResult::Local(context) => match self.local.handle(&context, request).await {
                 HandlerResponse::Now(response) => {
                     self.until_caught_up().await;
                     Some(response)
@@ -240,12 +261,12 @@ impl Controllers {
     }
 
     /// Forwards a request if another node is the active controller. Retries until the timeout or a permanent error.
-    /// After that, the request is left to this node's own controller, which responds with NOT_CONTROLLER.
+    /// After that, the request is left to this node's own controller, which builds the error response.
     async fn forward_to_remote<R: Request>(&self, context: &Context, request: &R) -> ForwardResult {
         let deadline = host::clock::monotonic().plus(self.request_timeout);
         loop {
             match self.route() {
-                Route::Local => return ForwardResult::Local,
+                Route::Local => return ForwardResult::Local(context.clone()),
                 Route::Unknown => {}
                 Route::Remote(address) => {
                     let forwarded = tokio::select! {
@@ -264,7 +285,7 @@ impl Controllers {
             }
             if host::clock::monotonic() >= deadline {
                 tracing::warn!("rejecting a request: no controller responded in time");
-                return ForwardResult::Local;
+                return ForwardResult::Local(context.with_forwarding_error(ErrorCode::RequestTimedOut));
             }
             self.pause_until(deadline).await;
         }
@@ -283,7 +304,7 @@ impl Controllers {
             Ok(envelope) => envelope,
             Err(error) => {
                 tracing::warn!(%error, "a request cannot be encoded for forwarding");
-                return Ok(Some(ForwardResult::Local));
+                return Ok(Some(ForwardResult::Local(context.with_forwarding_error(ErrorCode::UnknownServerError))));
             }
         };
         let _permit = self.in_flight.acquire().await.map_err(io::Error::other)?;
@@ -291,10 +312,14 @@ impl Controllers {
         match ErrorCode::from_code(response.error_code) {
             Some(ErrorCode::None) => {}
             Some(ErrorCode::NotController) => return Ok(None),
-            error => {
-                let error = error.map_or("an unknown error", ErrorCode::name);
+            code => {
+                let error = code.map_or("an unknown error", ErrorCode::name);
                 tracing::warn!(controller = %address.node, error, "the controller rejected a forwarded request");
-                return Ok(Some(ForwardResult::Local));
+                // Only UNSUPPORTED_VERSION is about the client's request. Other errors, such as a failed authorization,
+                // are about this broker, and would mislead the client.
+                let code = code.filter(|it| *it == ErrorCode::UnsupportedVersion);
+                let context = context.with_forwarding_error(code.unwrap_or(ErrorCode::UnknownServerError));
+                return Ok(Some(ForwardResult::Local(context)));
             }
         }
         let applied = response.unknown_tagged_fields.get(&APPLIED).and_then(|bytes| bytes.first_chunk());

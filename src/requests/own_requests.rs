@@ -21,10 +21,23 @@ where
     N: Handle<R>,
     R: ClientRequest,
 {
+    let context = Context::own(api_of::<R>()?, session.clone());
+    handle_with(node, &context, request).await
+}
+
+/// Returns the API of a request, in the version that this node sends.
+pub fn api_of<R: ClientRequest>() -> Option<Api> {
     let key = ApiKey::try_from(R::KEY).ok()?;
-    let api = Api { key, min: R::VERSION, max: R::VERSION, shape: R::RESPONSE_SHAPE };
-    let context = Context::own(api, session.clone());
-    let mut response = node.handle(&context, request).await;
+    Some(Api { key, min: R::VERSION, max: R::VERSION, shape: R::RESPONSE_SHAPE })
+}
+
+/// As [`handle_own`], for a request that already has a context.
+pub async fn handle_with<N, R>(node: &N, context: &Context, request: R) -> Option<R::Response>
+where
+    N: Handle<R>,
+    R: ClientRequest,
+{
+    let mut response = node.handle(context, request).await;
     loop {
         match response {
             HandlerResponse::Now(response) => return Some(response),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
+use model::ErrorCode;
 
 use crate::guard::Shape;
 use crate::{Header, Session};
@@ -37,6 +38,18 @@ impl Context {
         let header =
             Header { api, version: api.max, correlation_id: 0, client_id: None, is_unknown_api_versions: false };
         Self { header, session }
+    }
+
+    /// Returns the context of another request that this node makes on behalf of the same client. The request has
+    /// version `api.max`.
+    pub fn with_api(&self, api: crate::Api) -> Self {
+        Self::new(Header { api, version: api.max, ..self.header.clone() }, self.session.clone())
+    }
+
+    /// Returns a copy with [`Session::forwarding_error`] set. Other requests of the connection are not affected.
+    pub fn with_forwarding_error(&self, error: ErrorCode) -> Self {
+        let session = Session { forwarding_error: Some(error), ..Session::clone(&self.session) };
+        Self::new(self.header.clone(), Arc::new(session))
     }
 
     /// Returns the API key, which selects the handler.

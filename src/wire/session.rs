@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::DefaultPrincipalData;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use model::{KafkaPrincipal, SecurityProtocol, cut};
+use model::{ErrorCode, KafkaPrincipal, SecurityProtocol, cut};
 
 /// The name and the version of a client's software are each truncated to this many bytes.
 const MAX_SOFTWARE: usize = 200;
@@ -32,6 +32,9 @@ pub struct Session {
     /// True once a request has failed with NOT_CONTROLLER. Only read for forwarded requests, which each have a session
     /// of their own.
     pub got_not_controller: Arc<AtomicBool>,
+    /// The reason why the request could not be forwarded to the active controller. The response has this error instead
+    /// of NOT_CONTROLLER.
+    pub forwarding_error: Option<ErrorCode>,
     /// True for requests that a node sends to itself: they are always authorized.
     pub is_own: bool,
     /// Number of partitions on which delayed fetches of this connection are parked.
@@ -55,6 +58,7 @@ impl Session {
             is_token_authenticated: false,
             is_forwarded: false,
             got_not_controller: Arc::default(),
+            forwarding_error: None,
             is_own: false,
             delayed_partitions: Arc::default(),
             port: 0,

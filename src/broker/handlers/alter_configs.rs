@@ -94,7 +94,7 @@ fn merge<T>(
     let mut results = results.into_iter();
     let to_result = |(key, error): CheckedResource| match error {
         Some(ConfigError(code, message)) => reject(key, code, message),
-        None => results.next().unwrap_or_else(|| reject(key, ErrorCode::NotController, None)),
+        None => results.next().unwrap_or_else(|| reject(key, ErrorCode::UnknownServerError, None)),
     };
     checked.into_iter().map(to_result).collect()
 }

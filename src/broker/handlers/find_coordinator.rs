@@ -27,9 +27,10 @@ impl Handle<FindCoordinatorRequest> for Node {
         if !(GROUP..=SHARE).contains(&request.key_type) {
             return reject_type(context, &request).into();
         }
+        let mut tried_creation = false;
         if !context.finds_many_coordinators() {
             let response = FindCoordinatorResponse::default();
-            return match self.coordinator(context, request.key_type, &request.key).await {
+            return match self.coordinator(context, request.key_type, &request.key, &mut tried_creation).await {
                 Ok(broker) => response
                     .with_node_id(BrokerId(broker.node.0))
                     .with_host(text(broker.host))
@@ -45,7 +46,7 @@ impl Handle<FindCoordinatorRequest> for Node {
         }
         let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
         for key in request.coordinator_keys {
-            let coordinator = match self.coordinator(context, request.key_type, &key).await {
+            let coordinator = match self.coordinator(context, request.key_type, &key, &mut tried_creation).await {
                 Ok(broker) => Coordinator::default()
                     .with_node_id(BrokerId(broker.node.0))
                     .with_host(text(broker.host))
@@ -79,7 +80,15 @@ fn reject_type(context: &Context, request: &FindCoordinatorRequest) -> FindCoord
 }
 
 impl Node {
-    async fn coordinator(&self, context: &Context, key_type: i8, key: &str) -> Result<BrokerAddress, ErrorCode> {
+    /// Returns the coordinator of a key. All keys of a request share `tried_creation`, so that the controller is asked
+    /// only once for an internal topic that cannot be created.
+    async fn coordinator(
+        &self,
+        context: &Context,
+        key_type: i8,
+        key: &str,
+        tried_creation: &mut bool,
+    ) -> Result<BrokerAddress, ErrorCode> {
         let rights = self.authorization(context);
         match key_type {
             GROUP if !rights.group(AclOperation::Describe, key) => return Err(ErrorCode::GroupAuthorizationFailed),
@@ -98,6 +107,7 @@ impl Node {
             _ => return Err(ErrorCode::InvalidRequest),
         };
         if self.published().image.topic(topic).is_none()
+            && !std::mem::replace(tried_creation, true)
             && let Err(error) = self.auto_create(&TopicName::from(topic)).await
         {
             tracing::warn!(%error, "{topic} cannot be created; its coordinators are not available without it");

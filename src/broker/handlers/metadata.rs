@@ -185,7 +185,7 @@ impl Node {
     ) -> Vec<MetadataResponseTopic> {
         let valid = names.iter().filter(|name| create && TopicName::check(name).is_ok());
         let valid: Vec<_> = valid.cloned().collect();
-        let errors = auto_create(self, &valid).await;
+        let errors = auto_create(self, &valid, Some(context)).await;
         let published = self.published();
         let described = names.iter().map(|name| match published.image.topic(name).filter(|_| create) {
             Some(topic) => describe_topic(&published.image, topic, context),

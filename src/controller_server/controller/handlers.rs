@@ -55,7 +55,8 @@ fn submit_error(context: &Context, result: &Result<Reply, SubmitError>) -> ApiEr
 }
 
 /// Returns NOT_CONTROLLER. If the request was forwarded, its Envelope fails too, so that the broker retries.
+/// If this node failed to forward the request, returns the reason for that instead.
 fn not_controller(context: &Context) -> ApiError {
     context.session().got_not_controller.store(true, Ordering::Relaxed);
-    ApiError::code(ErrorCode::NotController)
+    ApiError::code(context.session().forwarding_error.unwrap_or(ErrorCode::NotController))
 }
