@@ -23,8 +23,7 @@ use crate::{ListenerSpec, PeerInfo, Service};
 
 /// Pause after a failed accept, as when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Maximum number of connections from one address that wait to start their handshake, as a multiple of
-/// [`Limits::max_handshakes`]. Further ones are closed.
+/// Number of connections that may wait for each handshake slot. Further ones are closed.
 const QUEUE_FACTOR: usize = 10;
 
 /// The connections from one address that have not completed their handshake.
@@ -148,29 +147,42 @@ impl Acceptor {
         let (started, queued) = self.pending.get(&ip).map_or((0, 0), |it| (it.started, it.queued.len()));
         if registry.connections_from(ip) as usize + started + queued >= limits.for_ip(&ip) as usize {
             tracing::info!(listener = %self.name, %peer, "connection rejected: max.connections.per.ip is reached");
-        } else if started < limits.max_handshakes.max(1) {
+        } else if self.has_slot(started, limits) {
             self.pending.entry(ip).or_default().started += 1;
             self.start_handshake(stream, limits);
-        } else if queued < QUEUE_FACTOR * limits.max_handshakes {
+        } else if self.may_queue(queued, limits) {
             self.pending.entry(ip).or_default().queued.push_back((stream, monotonic()));
         } else {
             tracing::info!(listener = %self.name, %peer, "connection rejected: too many handshakes from its address");
         }
     }
 
-    /// Passes the slot of a handshake that has ended to the next connection from the same address, or frees it.
+    /// Returns true if an address that has `started` handshakes in progress may start another.
+    fn has_slot(&self, started: usize, limits: &Limits) -> bool {
+        started < limits.reserved_handshakes() || self.handshakes.len() < limits.max_handshakes
+    }
+
+    /// Returns true if an address that has `queued` waiting connections may add another.
+    fn may_queue(&self, queued: usize, limits: &Limits) -> bool {
+        let all_queued = || self.pending.values().map(|it| it.queued.len()).sum::<usize>();
+        queued < QUEUE_FACTOR * limits.reserved_handshakes() || all_queued() < QUEUE_FACTOR * limits.max_handshakes
+    }
+
+    /// Frees the slot of a handshake that has ended, and starts queued handshakes of the same address if possible.
     fn handshake_ended(&mut self, ip: IpAddr, limits: &Limits) {
-        let Some(pending) = self.pending.get_mut(&ip) else { return };
-        // Skip and close queued connections that have sent nothing for too long, so that they do not delay other
-        // clients at the same address.
-        let next = std::iter::from_fn(|| pending.queued.pop_front())
-            .find(|(stream, arrived)| arrived.elapsed_ms() < limits.handshake_ms / 20 || stream.has_unread_bytes());
-        if let Some((stream, _)) = next {
-            self.start_handshake(stream, limits);
-        } else if pending.started > 1 {
-            pending.started -= 1;
-        } else {
-            self.pending.remove(&ip);
+        let Some(mut pending) = self.pending.remove(&ip) else { return };
+        pending.started -= 1;
+        while self.has_slot(pending.started, limits) {
+            let Some((stream, arrived)) = pending.queued.pop_front() else { break };
+            // Skip and close queued connections that have sent nothing for too long, so that they do not delay other
+            // clients at the same address.
+            if arrived.elapsed_ms() < limits.handshake_ms / 20 || stream.has_unread_bytes() {
+                pending.started += 1;
+                self.start_handshake(stream, limits);
+            }
+        }
+        if pending.started > 0 {
+            self.pending.insert(ip, pending);
         }
     }
 

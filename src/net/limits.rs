@@ -55,9 +55,9 @@ pub struct Limits {
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
     /// The sampling window over which connection creation rates are measured.
     pub connection_rate_window: quotas::Window,
-    /// Maximum number of TLS handshakes in progress per listener and client address; further connections from that
-    /// address wait. Once a listener has twice this many across all addresses, it accepts no connection until a
-    /// handshake ends.
+    /// Number of TLS handshakes in progress at which a listener starts to limit each client address to a hundredth of
+    /// this number; further connections from that address wait. Once a listener has twice this many handshakes, it
+    /// accepts no connection until one ends.
     pub max_handshakes: usize,
     /// Maximum duration of a handshake. Cut to a tenth for handshakes that begin while more than half of
     /// `max_handshakes` are in progress, so that silent clients cannot keep others from connecting.
@@ -123,6 +123,11 @@ impl Limits {
     /// Returns the maximum number of connections from an address.
     pub(crate) fn for_ip(&self, address: &IpAddr) -> u32 {
         self.max_connections_per_ip_overrides.get(address).copied().unwrap_or(self.max_connections_per_ip)
+    }
+
+    /// Returns the number of handshakes that an address may have in progress even if `max_handshakes` is reached.
+    pub(crate) fn reserved_handshakes(&self) -> usize {
+        (self.max_handshakes / 100).max(1)
     }
 
     /// Returns true if there is any limit on the rate of new connections.

@@ -34,7 +34,7 @@ pub(crate) struct Reader<S: Service> {
     read_size: usize,
     /// Length of the longest large frame received so far. Buffers up to this size are allocated in one step.
     largest: usize,
-    /// The deadline for authentication; `None` if no authentication is pending.
+    /// The deadline for the first authentication; `None` once it is complete, or if none is needed.
     login_deadline: Option<Instant>,
     /// True if pending responses are still sent after reading has ended.
     drains_responses: bool,
@@ -53,6 +53,8 @@ type Step<T = ()> = ControlFlow<End, T>;
 impl<S: Service> Reader<S> {
     pub(crate) fn new(read: ReadHalf, shared: Arc<Shared>, service: Arc<S>, connection: S::Connection) -> Self {
         let (buffer, read_size) = (BytesMut::new(), FIRST_READ);
+        let login_ms = shared.registry.limits.load().login_ms;
+        let login_deadline = service.request_max_bytes(&connection).map(|_| monotonic().plus_ms(login_ms));
         Self {
             read,
             shared,
@@ -61,7 +63,7 @@ impl<S: Service> Reader<S> {
             buffer,
             read_size,
             largest: 0,
-            login_deadline: None,
+            login_deadline,
             drains_responses: false,
         }
     }
@@ -95,11 +97,12 @@ impl<S: Service> Reader<S> {
         }
     }
 
-    /// Returns the deadline for authentication or re-authentication; `None` if neither is pending.
+    /// Returns the deadline for the first authentication, while it is pending. A re-authentication has no deadline: its
+    /// responses queue behind those to earlier requests, and a JoinGroup may take minutes.
     fn login_deadline(&mut self) -> Option<Instant> {
-        let is_expected = self.service.request_max_bytes(&self.connection).is_some();
-        let new = || monotonic().plus_ms(self.shared.registry.limits.load().login_ms);
-        self.login_deadline = is_expected.then(|| self.login_deadline.unwrap_or_else(new));
+        if self.login_deadline.is_some() && self.service.request_max_bytes(&self.connection).is_none() {
+            self.login_deadline = None;
+        }
         self.login_deadline
     }
 

@@ -19,7 +19,7 @@ pub trait Service: Send + Sync + 'static {
     fn connected(&self, peer: PeerInfo) -> Self::Connection;
 
     /// Returns the size limit in bytes of the next request while the client has yet to authenticate; `None` otherwise.
-    /// As long as this is `Some`, the authentication deadline ([`crate::Limits::login_ms`]) applies too.
+    /// Until this first returns `None`, the authentication deadline ([`crate::Limits::login_ms`]) applies too.
     fn request_max_bytes(&self, _connection: &Self::Connection) -> Option<i32> {
         None
     }

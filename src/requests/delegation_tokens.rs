@@ -34,7 +34,9 @@ struct Derived {
 impl DelegationTokens {
     /// Reads the configuration.
     pub fn new(config: &NodeConfig) -> Self {
-        let secret = config.value("delegation.token.secret.key").and_then(Value::as_str).map(str::to_owned);
+        let secret = config.value("delegation.token.secret.key").and_then(Value::as_str);
+        // Treat an empty key as unset, as Kafka does. With it, anybody could compute a token's password from its id.
+        let secret = secret.filter(|secret| !secret.is_empty()).map(str::to_owned);
         Self { secret, derived: Mutex::default() }
     }
 

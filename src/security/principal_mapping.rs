@@ -105,8 +105,8 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Expands references such as `$1`, as Java does: if there is no group 12, `$12` is group 1 followed by a literal 2. A
-/// reference to a nonexistent group is left unchanged.
+/// Expands references such as `$1` and `${name}`, as Java does: if there is no group 12, `$12` is group 1 followed by a
+/// literal 2. A number without a group is left unchanged; a name without a match expands to nothing.
 pub(crate) fn expand(replacement: &str, found: &Captures<'_>) -> String {
     let mut expanded = String::new();
     let mut rest = replacement;
@@ -116,6 +116,13 @@ pub(crate) fn expand(replacement: &str, found: &Captures<'_>) -> String {
             let next = rest.chars().next();
             expanded.extend(next);
             rest = &rest[next.map_or(0, char::len_utf8)..];
+            continue;
+        }
+        if c == '$'
+            && let Some((name, after)) = rest.strip_prefix('{').and_then(|inner| inner.split_once('}'))
+        {
+            expanded.push_str(found.name(name).map_or("", |group| group.as_str()));
+            rest = after;
             continue;
         }
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();

@@ -135,13 +135,17 @@ impl ReadHalf {
     /// Waits for bytes and reads as many as fit into the buffer's free space. Returns 0 at end of stream. Cancel-safe.
     pub async fn read(&mut self, buffer: &mut (impl BufMut + Send)) -> io::Result<usize> {
         while self.decrypted == 0 {
+            // Let other tasks run. Nothing below yields while bytes keep arriving, and a peer can send any number of
+            // records that hold no data.
+            host::task::consume_budget().await;
             if self.has_ended || self.received.is_empty() && self.receive().await? == 0 {
                 return Ok(0);
             }
             self.decrypt()?;
-            if self.decrypted == 0 && self.session.tls.lock().wants_write() {
-                // A read occasionally requires a write, such as the reply to a key update. Send it from a separate
-                // task, so that cancelling this call cannot leave a TLS record half sent.
+            if self.decrypted == 0 && self.session.tls.lock().wants_write() && self.session.sending.try_lock().is_ok() {
+                // A read occasionally requires a write, such as the alert that rejects a renegotiation. Send it from a
+                // separate task, so that cancelling this call cannot leave a TLS record half sent. If a write is in
+                // progress, leave it to the next write: tasks would pile up for as long as the peer does not read.
                 let session = self.session.clone();
                 host::task::spawn(async move { _ = session.send().await });
             }
