@@ -1,6 +1,6 @@
 //! A topic's configuration, converted for its logs and partition leaders.
 
-use config::{NodeConfig, Settings, TopicConfig};
+use config::{NodeConfig, TopicConfig, validate_topic_config};
 use metadata::{ConfigResource, Image};
 use model::batch::{Compression, TimestampType};
 use replication::throttle::Throttled;
@@ -27,10 +27,12 @@ impl TopicSettings {
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
         let own = settings(image, &ConfigResource::topic(topic));
         let config = TopicConfig::new(node, &own).or_else(|error| {
-            // Fall back to the defaults. Ottla's controller rejects invalid values, but a newer Kafka controller may
-            // accept values that this broker does not understand.
-            tracing::warn!(topic, %error, "the topic's configuration is invalid; the broker's defaults apply");
-            TopicConfig::new(node, &Settings::new())
+            // Another version of Apache Kafka may have accepted values that are invalid here. Keep the other overrides:
+            // the default retention could delete records that the topic is meant to keep.
+            tracing::warn!(topic, %error, "the topic has invalid configs; the broker's defaults replace them");
+            let mut valid = own.clone();
+            valid.retain(|name, value| validate_topic_config(name, value).is_ok());
+            TopicConfig::new(node, &valid)
         });
         match config {
             Ok(config) => Self::from_config(node, &config),

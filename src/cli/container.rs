@@ -1,6 +1,8 @@
 //! `ottla container`: runs a node as the images `apache/kafka` and `confluentinc/cp-kafka` do, configured by
 //! environment variables.
 
+use std::path::Path;
+
 use anyhow::{Context, anyhow};
 use broker::FormatOptions;
 use model::NodeId;
@@ -16,6 +18,9 @@ const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 /// the first if it exists (in Ottla's image, only if a volume is mounted there), and otherwise the second.
 const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
 
+/// The directory in which Kafka's images expect key stores and the files with their passwords.
+const SECRETS: &str = "/etc/kafka/secrets";
+
 /// Formats any unformatted log directories, and runs the node. `overrides` take precedence over the variables.
 pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> {
     let mounted = match host::fs::exists(&args.mounted) {
@@ -30,6 +35,7 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let settings = config::container_settings(variables, &config::decode_properties(&mounted), log_dir);
     let mut settings = settings.map_err(invalid)?;
+    add_key_stores(&mut settings).map_err(Failure::InvalidUsage)?;
     for text in overrides {
         settings.extend([config::parse_override(text).map_err(invalid)?]);
     }
@@ -51,6 +57,27 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     }
     let id = config.node_id;
     serve::run(config, || announce(id))
+}
+
+/// Converts variables that name files in [`SECRETS`], such as KAFKA_SSL_KEYSTORE_FILENAME and
+/// KAFKA_SSL_KEYSTORE_CREDENTIALS, to locations and passwords. As in Kafka's images, they apply only if the name of an
+/// advertised listener ends in `SSL`, and those of the trust store only if clients are asked for certificates.
+fn add_key_stores(settings: &mut config::Settings) -> anyhow::Result<()> {
+    let has = |key: &str, text: &str| settings.get(key).is_some_and(|value| value.contains(text));
+    if !has("advertised.listeners", "SSL://") {
+        return Ok(());
+    }
+    let has_client_auth = has("ssl.client.auth", "required") || has("ssl.client.auth", "requested");
+    for prefix in ["ssl.key", "ssl.keystore"].into_iter().chain(has_client_auth.then_some("ssl.truststore")) {
+        if let Some(file) = settings.remove(&format!("{prefix}.filename")) {
+            settings.insert(format!("{prefix}.location"), Path::new(SECRETS).join(file).display().to_string());
+        }
+        if let Some(file) = settings.remove(&format!("{prefix}.credentials")) {
+            let password = host::fs::read_to_string(Path::new(SECRETS).join(file))?;
+            settings.insert(format!("{prefix}.password"), password.trim_end().to_owned());
+        }
+    }
+    Ok(())
 }
 
 /// Prints Kafka's startup messages regardless of the log level, because Testcontainers and scripts wait for them.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use config::{ConfigError, Hint, NodeConfig, Settings, preset};
@@ -10,6 +11,10 @@ use host::signals::Stop;
 use tools::ProcessEnvironment;
 
 use crate::{Failure, jaas_file};
+
+/// The time that a starting node gets after a signal to finish its startup, so that it can stop cleanly. The wait is
+/// limited because the startup cannot finish while the controllers are down.
+const STARTUP_GRACE: Duration = Duration::from_secs(2);
 
 /// Reads the configuration and runs the node.
 pub fn serve(file: Option<&Path>, overrides: &[String]) -> Result<(), Failure> {
@@ -31,7 +36,7 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
     let runtime = host::task::runtime().context("the runtime cannot be started")?;
     let outcome = runtime.block_on(async {
         let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
-        let node = broker::Running::start(config).await?;
+        let node = start(config).await?;
         if has_console {
             match node.user_listener() {
                 Ok(listener) => {
@@ -68,6 +73,19 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
         runtime.shutdown_background();
     }
     outcome
+}
+
+/// Starts the node, and gives up [`STARTUP_GRACE`] after SIGTERM or Ctrl-C.
+async fn start(config: NodeConfig) -> anyhow::Result<broker::Running> {
+    // Use a separate listener, so that the caller also gets the signal and stops a node that starts in time.
+    let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
+    let mut starting = broker::Running::start(config);
+    let signal = tokio::select! {
+        biased;
+        started = &mut starting => return started,
+        signal = stop.requested() => signal,
+    };
+    host::task::timeout(STARTUP_GRACE, starting).await.map_err(|_| anyhow!("stopped by {signal} during startup"))?
 }
 
 /// Reads the configuration from `file`, or uses the single-node defaults if there is none, and applies `overrides`.

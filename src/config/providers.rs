@@ -44,7 +44,9 @@ pub fn resolve_providers(settings: &mut Settings, environment: &dyn Environment)
     for (key, value) in settings.iter_mut().filter(|(key, _)| !key.starts_with(PROVIDERS)) {
         if value.contains("${") {
             let resolved = resolve(value, &providers, environment);
-            *value = resolved.map_err(|why| ConfigError::Rule(format!("{key}={value}: {why}")))?;
+            let known = crate::key(Scope::Broker, key).or_else(|| listener_key(key));
+            let shown = if known.is_some_and(|it| it.is_sensitive()) { key.clone() } else { format!("{key}={value}") };
+            *value = resolved.map_err(|why| ConfigError::Rule(format!("{shown}: {why}")))?;
         }
     }
     Ok(())

@@ -85,6 +85,11 @@ impl Controller {
     ) -> Result<Vec<ConfigRecord>, ApiError> {
         let current = to_settings(image.config(resource));
         let mut wanted = current.clone();
+        // Ignore stored keys that only other versions of Kafka know, or they would make every change invalid
+        // (`SupportedConfigChecker`). Brokers accept unknown keys anyway.
+        if let Some(scope) = scope(resource.kind).filter(|scope| *scope != Scope::Broker) {
+            wanted.retain(|name, _| config::key(scope, name).is_some());
+        }
         let mut records = Vec::new();
         for (key, change) in changes {
             let old = current.get(*key);
