@@ -143,7 +143,10 @@ impl Console {
     }
 
     /// Renders the requested page; `None` if the path is unknown.
-    async fn make(&self, request: &Request, cluster: Cluster) -> Option<Result<Page, Failure>> {
+    async fn make(&self, request: &Request, mut cluster: Cluster) -> Option<Result<Page, Failure>> {
+        if !request.is_form {
+            cluster.shorten_leader_timeout();
+        }
         let markup = match request.path.as_str() {
             "/" => overview::page(cluster).await,
             "/topics" => topics::list(request, cluster).await,

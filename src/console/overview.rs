@@ -11,11 +11,10 @@ const MAX_DISK_USAGE: u8 = 90;
 
 pub async fn page(mut cluster: Cluster) -> Result<Markup, Failure> {
     let health = queries::health(&mut cluster, MAX_DISK_USAGE).await?;
-    let brokers = queries::brokers(&mut cluster).await?;
     let content = html! {
         (problems(&health))
         h2 { "Brokers" }
-        (table(&brokers))
+        (table(&health.listed_brokers))
         p { a href=(link("/configs", &[("type", "broker")])) { "Configurations of all brokers" } }
     };
     Ok(layout::page("Overview", "Overview", &content))

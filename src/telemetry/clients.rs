@@ -205,14 +205,15 @@ impl ClientTelemetry {
     pub fn write(&self, page: &mut Page, now: Timestamp) {
         let mut state = self.0.lock();
         state.clients.retain(|_, client| !client.has_expired(now));
-        let mut by_name: BTreeMap<(&str, Kind), Vec<ClientValue<'_>>> = BTreeMap::new();
+        // The format allows only one type per name. If clients disagree about the type, use the first one.
+        let mut by_name: BTreeMap<&str, (Kind, Vec<ClientValue<'_>>)> = BTreeMap::new();
         for (id, client) in &state.clients {
             for (series, value) in &client.series {
-                let values = by_name.entry((&series.name, series.kind)).or_default();
+                let (_, values) = by_name.entry(&series.name).or_insert((series.kind, Vec::new()));
                 values.push((*id, client, series, *value));
             }
         }
-        for ((name, kind), values) in by_name {
+        for (name, (kind, values)) in by_name {
             let mut family = page.client_family(name, kind);
             for (id, client, series, value) in values {
                 let id = id.to_string();

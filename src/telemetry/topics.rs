@@ -66,12 +66,30 @@ impl TopicMetrics {
     }
 }
 
+impl Topics {
+    /// Removes the topics that no longer have a partition on this broker, and adds their counters to `ended`.
+    fn remove_unused(&mut self) {
+        self.present.retain(|_, metrics| {
+            let is_present = Arc::strong_count(metrics) > 1;
+            if !is_present {
+                self.ended.add(metrics);
+            }
+            is_present
+        });
+    }
+}
+
 impl BrokerTopicMetrics {
     /// Returns the counters of a topic. Each of its partitions holds a reference to them.
     pub fn of(&self, topic: &str) -> Arc<TopicMetrics> {
         let mut topics = self.topics.lock();
         if let Some(metrics) = topics.present.get(topic) {
             return metrics.clone();
+        }
+        // Clean up here too, because the metrics may never be scraped. A cleanup visits all topics, so do it only when
+        // their number reaches a power of two.
+        if topics.present.len().is_power_of_two() {
+            topics.remove_unused();
         }
         topics.present.entry(topic.to_owned()).or_default().clone()
     }
@@ -80,14 +98,8 @@ impl BrokerTopicMetrics {
     /// dropped, but still count towards the sums, which therefore never decrease.
     pub fn collect(&self) -> (Vec<(String, Arc<TopicMetrics>)>, TopicMetrics) {
         let mut guard = self.topics.lock();
-        let Topics { present, ended } = &mut *guard;
-        present.retain(|_, metrics| {
-            let is_present = Arc::strong_count(metrics) > 1;
-            if !is_present {
-                ended.add(metrics);
-            }
-            is_present
-        });
+        guard.remove_unused();
+        let Topics { present, ended } = &*guard;
         let sums = TopicMetrics::default();
         sums.add(ended);
         present.values().for_each(|metrics| sums.add(metrics));

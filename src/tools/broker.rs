@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest};
+use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use kafka_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest, DescribeLogDirsResponse};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -65,6 +66,26 @@ pub struct ListedBroker {
     pub log_bytes: Option<i64>,
 }
 
+impl ListedBroker {
+    /// Summarizes a broker. `partitions` are those of the whole cluster; `dirs` is the result of [`log_dirs`], if any.
+    pub(crate) fn new(
+        broker: &DescribeClusterBroker,
+        partitions: &[state::PartitionState],
+        dirs: Option<&DescribeLogDirsResponse>,
+    ) -> Self {
+        let id = broker.broker_id.0;
+        Self {
+            id,
+            address: format!("{}:{}", &*broker.host, broker.port),
+            rack: broker.rack.as_ref().map(|rack| rack.to_string()),
+            is_fenced: broker.is_fenced,
+            leaders: partitions.iter().filter(|partition| partition.leader == Some(id)).count(),
+            replicas: partitions.iter().filter(|partition| partition.replicas.contains(&id)).count(),
+            log_bytes: dirs.map(log_bytes),
+        }
+    }
+}
+
 /// Returns the registered brokers, sorted by their ids.
 ///
 /// # Errors
@@ -76,16 +97,8 @@ pub async fn brokers(cluster: &mut Cluster) -> Result<Vec<ListedBroker>, ToolErr
     let partitions = state::read_metadata(cluster, None).await?;
     let mut brokers = Vec::new();
     for broker in response.brokers {
-        let id = broker.broker_id.0;
-        brokers.push(ListedBroker {
-            id,
-            address: format!("{}:{}", &*broker.host, broker.port),
-            rack: broker.rack.map(|rack| rack.to_string()),
-            is_fenced: broker.is_fenced,
-            leaders: partitions.iter().filter(|partition| partition.leader == Some(id)).count(),
-            replicas: partitions.iter().filter(|partition| partition.replicas.contains(&id)).count(),
-            log_bytes: if broker.is_fenced { None } else { log_bytes(cluster, id).await },
-        });
+        let dirs = if broker.is_fenced { None } else { log_dirs(cluster, broker.broker_id.0).await.ok() };
+        brokers.push(ListedBroker::new(&broker, &partitions, dirs.as_ref()));
     }
     brokers.sort_by_key(|broker| broker.id);
     Ok(brokers)
@@ -108,10 +121,17 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
     Ok(Report::new(table.to_string(), &BrokerList { brokers }))
 }
 
-async fn log_bytes(cluster: &mut Cluster, id: i32) -> Option<i64> {
-    let response = cluster.call_broker(id, &DescribeLogDirsRequest::default().with_topics(None)).await.ok()?;
+/// Returns the log directories of a broker, with all their replicas.
+///
+/// # Errors
+/// The broker does not respond.
+pub async fn log_dirs(cluster: &mut Cluster, id: i32) -> Result<DescribeLogDirsResponse, ToolError> {
+    cluster.call_broker(id, &DescribeLogDirsRequest::default().with_topics(None)).await
+}
+
+fn log_bytes(response: &DescribeLogDirsResponse) -> i64 {
     let partitions = response.results.iter().flat_map(|dir| &dir.topics).flat_map(|topic| &topic.partitions);
-    Some(partitions.map(|partition| partition.partition_size).sum())
+    partitions.map(|partition| partition.partition_size).sum()
 }
 
 async fn drain(cluster: &mut Cluster, drained: &[i32], cordon: bool, args: &ExecuteArgs) -> Result<Report, ToolError> {

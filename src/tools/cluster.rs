@@ -3,7 +3,7 @@
 mod channel;
 mod leader_cache;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ use leader_cache::LeaderCache;
 
 /// Timeout for connecting, and for each response. Longer than `TIMEOUT_MS`, so that the broker times out first.
 const TIMEOUT: Duration = Duration::from_secs(35);
+/// The time for which an unreachable leader is retried after [`Cluster::shorten_leader_timeout`].
+const SHORT_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout sent in admin requests, in milliseconds.
 pub const TIMEOUT_MS: i32 = 30_000;
 /// The retry backoff while the cluster elects a leader or a coordinator.
@@ -37,6 +39,10 @@ pub struct Cluster {
     connections: BTreeMap<i32, Connection>,
     /// The cached partition leaders, updated by [`Cluster::metadata`].
     pub(crate) leaders: LeaderCache,
+    /// The time for which an unreachable leader is retried, in the hope that it returns or is replaced.
+    pub(crate) leader_timeout: Duration,
+    /// The leaders that were unreachable for all of `leader_timeout`. Requests to them are sent once, without retries.
+    pub(crate) dead_leaders: BTreeSet<i32>,
 }
 
 /// A kind of coordinator (`FindCoordinatorRequest.CoordinatorType`).
@@ -71,7 +77,15 @@ impl Cluster {
             brokers: BTreeMap::new(),
             connections: BTreeMap::new(),
             leaders: LeaderCache::default(),
+            leader_timeout: TIMEOUT,
+            dead_leaders: BTreeSet::new(),
         })
+    }
+
+    /// Makes requests give up on an unreachable leader sooner. Use it when a prompt result with gaps is more useful
+    /// than waiting for a leader election.
+    pub fn shorten_leader_timeout(&mut self) {
+        self.leader_timeout = SHORT_LEADER_TIMEOUT;
     }
 
     /// Sends a request to the bootstrap broker. If the connection is broken, reconnects to the first reachable broker

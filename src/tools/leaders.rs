@@ -126,8 +126,9 @@ pub async fn call_leaders<R: ClientRequest, T>(
     results: impl Fn(R::Response) -> Vec<(TopicPartition, i16, T)>,
 ) -> Result<Results<T>, ToolError> {
     let mut missing: BTreeSet<TopicPartition> = partitions.into_iter().collect();
-    let mut done = BTreeMap::new();
+    let mut done = Vec::with_capacity(missing.len());
     let (now, deadline) = (monotonic(), deadline());
+    let leader_deadline = now.plus(cluster.leader_timeout);
     if !missing.iter().all(|partition| cluster.leaders.is_fresh(partition, now)) {
         refresh_leaders(cluster, &missing).await?;
     }
@@ -138,19 +139,23 @@ pub async fn call_leaders<R: ClientRequest, T>(
                 Some(leader) if leader >= 0 => by_leader.entry(leader).or_default().push(partition),
                 leader => {
                     let code = leader.map_or(ErrorCode::UnknownTopicOrPartition, |_| ErrorCode::LeaderNotAvailable);
-                    done.insert(partition, Err(ToolError::Kafka { code: code.code(), message: None }));
+                    done.push((partition, Err(ToolError::Kafka { code: code.code(), message: None })));
                 }
             }
         }
         for (leader, partitions) in by_leader {
+            let was_dead = cluster.dead_leaders.remove(&leader);
             let response = match cluster.call_broker(leader, &request(by_topic(&partitions))).await {
                 Ok(response) => response,
                 // The leader is unreachable. Retry its partitions, because a new leader may be elected soon.
-                Err(ToolError::Connection(_)) if monotonic() < deadline => {
+                Err(ToolError::Connection(_)) if !was_dead && monotonic() < leader_deadline => {
                     missing.extend(partitions);
                     continue;
                 }
                 Err(error) => {
+                    if matches!(error, ToolError::Connection(_)) {
+                        cluster.dead_leaders.insert(leader);
+                    }
                     let failed = |partition| (partition, Err(ToolError::Connection(error.to_string())));
                     done.extend(partitions.into_iter().map(failed));
                     continue;
@@ -163,10 +168,10 @@ pub async fn call_leaders<R: ClientRequest, T>(
                     Some((code, _)) if error::is_transient(code) && monotonic() < deadline => {
                         missing.insert(partition);
                     }
-                    Some((code, result)) => drop(done.insert(partition, error::check(code, None).map(|()| result))),
+                    Some((code, result)) => done.push((partition, error::check(code, None).map(|()| result))),
                     None => {
                         let error = ToolError::Connection(format!("the response of broker {leader} lacks {partition}"));
-                        done.insert(partition, Err(error));
+                        done.push((partition, Err(error)));
                     }
                 }
             }
@@ -176,7 +181,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
             refresh_leaders(cluster, &missing).await?;
         }
     }
-    Ok(done)
+    Ok(done.into_iter().collect())
 }
 
 async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicPartition>) -> Result<(), ToolError> {

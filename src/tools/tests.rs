@@ -131,3 +131,14 @@ async fn the_health_check_does_not_wait_for_a_dead_leader() {
     let subjects: Vec<&str> = problems.iter().map(|problem| problem.subject.as_str()).collect();
     assert_eq!(subjects, ["quorum", "broker 2"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_leader_is_waited_for_only_once() {
+    let mut cluster = mock(&[2], with_dead_broker).await;
+    for leader_timeout in [Duration::ZERO, Duration::from_secs(60)] {
+        cluster.leader_timeout = leader_timeout;
+        let topic = host::task::timeout(Duration::from_secs(10), queries::topic(&mut cluster, "orders", 0..1)).await;
+        let partitions = topic.expect("the dead leader should not be retried").unwrap().partitions;
+        assert_eq!((partitions[0].leader, partitions[0].end_offset), (Some(2), None));
+    }
+}

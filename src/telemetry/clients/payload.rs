@@ -119,6 +119,8 @@ fn read_point(point: &[u8]) -> Option<Option<(Labels, f64)>> {
     // Drop unnamed labels and those that the broker adds itself: an empty or duplicate label name would make the whole
     // Prometheus scrape fail.
     labels.retain(|(name, _)| !["", "client_id", "client_instance_id"].contains(&name.as_str()));
+    // Also drop the names that Prometheus reserves, such as `__name__`, its label for the metric name.
+    labels.retain(|(name, _)| !name.starts_with("__"));
     labels.sort();
     labels.dedup_by(|a, b| a.0 == b.0);
     let bytes: usize = labels.iter().map(|(name, text)| name.len() + text.len()).sum();

@@ -9,6 +9,7 @@ use kafka_protocol::messages::DescribeClusterRequest;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::broker::{ListedBroker, log_dirs};
 use crate::cluster::Cluster;
 use crate::cluster_tool::quorum::{self, Role};
 use crate::configs::{self, Resource};
@@ -37,6 +38,9 @@ pub struct Health {
     pub partitions: usize,
     /// The problems.
     pub problems: Vec<Problem>,
+    /// The registered brokers, sorted by their ids.
+    #[serde(skip)]
+    pub listed_brokers: Vec<ListedBroker>,
 }
 
 /// How long a voter may lag behind the leader before it is reported, in milliseconds.
@@ -65,9 +69,7 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     let request = DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
     let response = cluster.call(&request).await?;
     error::check(response.error_code, response.error_message.as_deref())?;
-    let (fenced, active): (Vec<_>, Vec<_>) = response.brokers.iter().partition(|broker| broker.is_fenced);
-    problems.extend(fenced.iter().map(|broker| brokers::fenced(broker.broker_id.0)));
-    let active: Vec<i32> = active.iter().map(|broker| broker.broker_id.0).collect();
+    problems.extend(response.brokers.iter().filter(|it| it.is_fenced).map(|it| brokers::fenced(it.broker_id.0)));
 
     let partitions = match is_quorum_down {
         // The quorum request has just failed, so avoid another request that needs the controller.
@@ -80,16 +82,30 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     for (topic, configs) in topics.iter().zip(&configs) {
         problems.extend(topics::problems(topic, configs, response.brokers.len()));
     }
-    for id in &active {
-        problems.extend(brokers::log_dirs(cluster, *id, max_disk_usage).await);
+    let mut listed_brokers: Vec<ListedBroker> = Vec::new();
+    let mut reachable = Vec::new();
+    for broker in &response.brokers {
+        if broker.is_fenced {
+            listed_brokers.push(ListedBroker::new(broker, &partitions, None));
+            continue;
+        }
+        let id = broker.broker_id.0;
+        let dirs = log_dirs(cluster, id).await;
+        problems.extend(brokers::log_dirs(id, &dirs, max_disk_usage));
+        listed_brokers.push(ListedBroker::new(broker, &partitions, dirs.as_ref().ok()));
+        if dirs.is_ok() {
+            reachable.push(id);
+        }
     }
-    problems.extend(transactions::hanging(cluster, &partitions).await);
+    listed_brokers.sort_by_key(|broker| broker.id);
+    problems.extend(transactions::hanging(cluster, &partitions, &reachable).await);
 
     Ok(Health {
         is_healthy: problems.is_empty(),
         brokers: response.brokers.len(),
         partitions: partitions.len(),
         problems,
+        listed_brokers,
     })
 }
 

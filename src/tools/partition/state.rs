@@ -96,26 +96,28 @@ pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> 
     let request = MetadataRequest::default()
         .with_topics(topics.map(|topics| topics.iter().map(named).collect()))
         .with_allow_auto_topic_creation(false);
-    let metadata = cluster.metadata(&request).await?;
-    let mut partitions = BTreeMap::new();
-    for topic in metadata.topics {
+    let mut found = cluster.metadata(&request).await?.topics;
+    found.sort_by(|a, b| a.name.cmp(&b.name));
+    found.dedup_by(|a, b| a.name == b.name);
+    let mut partitions = Vec::with_capacity(found.iter().map(|topic| topic.partitions.len()).sum());
+    for mut topic in found {
+        topic.partitions.sort_by_key(|partition| partition.partition_index);
         let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
         error::check(topic.error_code, Some(&format!("topic {name}")))?;
         for partition in topic.partitions {
             let mut isr = node_ids(&partition.isr_nodes);
             isr.sort_unstable();
-            let state = PartitionState {
+            partitions.push(PartitionState {
                 topic: name.clone(),
                 partition: partition.partition_index,
                 leader: Some(partition.leader_id.0).filter(|id| *id >= 0),
                 replicas: node_ids(&partition.replica_nodes),
                 isr,
                 ..PartitionState::default()
-            };
-            partitions.insert((name.clone(), partition.partition_index), state);
+            });
         }
     }
-    Ok(partitions.into_values().collect())
+    Ok(partitions)
 }
 
 /// Fills in the replicas that reassignments add and remove.
@@ -124,6 +126,9 @@ pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> 
 /// As for [`reassignments`].
 pub async fn add_reassignments(cluster: &mut Cluster, partitions: &mut [PartitionState]) -> Result<(), ToolError> {
     let mut open = reassignments(cluster).await?;
+    if open.is_empty() {
+        return Ok(());
+    }
     for state in partitions {
         if let Some([adding, removing]) = open.remove(&(state.topic.clone(), state.partition)) {
             (state.adding, state.removing) = (adding, removing);

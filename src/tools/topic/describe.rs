@@ -81,6 +81,7 @@ pub struct DescribedPartition {
 }
 
 pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Report, ToolError> {
+    cluster.shorten_leader_timeout();
     let mut topics = leaders::topics(cluster, &args.topics).await?;
     // Internal topics are hidden unless they are named or `--problems` is given.
     topics.retain(|topic| args.problems || !args.topics.is_empty() || !topic.is_internal);

@@ -1,9 +1,9 @@
 //! Problems of brokers and their disks.
 
-use kafka_protocol::messages::DescribeLogDirsRequest;
+use kafka_protocol::messages::DescribeLogDirsResponse;
 
 use super::problem::{Problem, problem};
-use crate::cluster::Cluster;
+use crate::error::ToolError;
 
 /// Returns the problem to report for a fenced broker.
 pub fn fenced(id: i32) -> Problem {
@@ -12,16 +12,16 @@ pub fn fenced(id: i32) -> Problem {
 }
 
 /// Returns the problems of a broker's log directories. `max_usage` is in percent.
-pub async fn log_dirs(cluster: &mut Cluster, id: i32, max_usage: u8) -> Vec<Problem> {
+pub fn log_dirs(id: i32, response: &Result<DescribeLogDirsResponse, ToolError>, max_usage: u8) -> Vec<Problem> {
     let subject = format!("broker {id}");
-    let response = match cluster.call_broker(id, &DescribeLogDirsRequest::default().with_topics(Some(vec![]))).await {
+    let response = match response {
         Ok(response) => response,
         Err(error) => {
             return vec![problem(subject, format!("does not respond: {error}"), "check its log and its connection")];
         }
     };
     let mut problems = Vec::new();
-    for dir in response.results {
+    for dir in &response.results {
         let path = &*dir.log_dir;
         if dir.error_code != 0 {
             let message = format!("the log directory {path} is offline");

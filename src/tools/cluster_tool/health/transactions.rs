@@ -8,9 +8,9 @@ use crate::partition::state::PartitionState;
 use crate::txn::hanging::{self, MIN_AGE_MS};
 
 /// Returns the hanging transactions. They block consumers with `isolation.level=read_committed`.
-pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState]) -> Vec<Problem> {
-    // Skip leaderless partitions: the topic checks already report them.
-    let with_leader = partitions.iter().filter(|partition| partition.leader.is_some());
+pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reachable: &[i32]) -> Vec<Problem> {
+    // Skip partitions without a reachable leader: the topic and broker checks already report them.
+    let with_leader = partitions.iter().filter(|partition| partition.leader.is_some_and(|id| reachable.contains(&id)));
     let with_leader = with_leader.map(|it| TopicPartition::new(it.topic.as_str(), it.partition)).collect();
     let found = match hanging::find(cluster, with_leader, host::clock::now().0 - MIN_AGE_MS).await {
         Ok(found) => found,
