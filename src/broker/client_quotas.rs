@@ -11,7 +11,8 @@
 mod request_time;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use config::NodeConfig;
@@ -101,12 +102,12 @@ impl QuotaManagers {
         self.produce.update(image, "producer_byte_rate");
         self.fetch.update(image, "consumer_byte_rate");
         self.request.update(image, "request_percentage");
-        self.version.fetch_add(1, Relaxed);
+        self.version.fetch_add(1, Release);
     }
 
     /// Returns a version number that changes whenever the quotas do.
     pub fn version(&self) -> u64 {
-        self.version.load(Relaxed)
+        self.version.load(Acquire)
     }
 
     /// Returns a function that computes the client's throttle time for a request of `size` bytes; `None` if no client

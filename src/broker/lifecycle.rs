@@ -301,6 +301,8 @@ impl Node {
             .context("timed out waiting for this broker's registration in the metadata log")?;
         let image = metadata::Image::clone(&applied.image);
         self.publish(crate::node::Published { image, offset: applied.end.0 - 1 });
+        // Load the quotas that were set while this broker was not running: the publisher applies only later changes.
+        self.quotas.update(&applied.image);
         info!(epoch = epoch.0, "registered with the controller");
         Ok(())
     }
@@ -332,7 +334,11 @@ impl Node {
                 Ok(first..first.saturating_add(i64::from(block.producer_id_len)))
             }
             ErrorCode::NotController => Err(ErrorCode::CoordinatorLoadInProgress),
-            error => Err(error),
+            // The error concerns this broker, not the producer, which would treat it as fatal. Let the producer retry.
+            error => {
+                warn!(error = error.name(), "the controller refused to allocate producer ids");
+                Err(ErrorCode::CoordinatorLoadInProgress)
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ impl Node {
     /// Returns an unused producer id; allocates a new block if the current one is used up.
     ///
     /// # Errors
-    /// The error of AllocateProducerIds, or COORDINATOR_LOAD_IN_PROGRESS without an active controller; clients retry.
+    /// COORDINATOR_LOAD_IN_PROGRESS if no block can be allocated; clients retry.
     pub async fn next_producer_id(&self) -> Result<ProducerId, ErrorCode> {
         let mut unused = self.producer_ids.unused.lock().await;
         if unused.is_empty() {

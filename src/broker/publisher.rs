@@ -83,9 +83,6 @@ impl Node {
             self.partitions.all().iter().for_each(|partition| partition.on_brokers_changed());
         }
         let has_new_defaults = self.apply_broker_configs(&image, &delta);
-        if delta.client_quotas {
-            self.quotas.update(&image);
-        }
         // Delete logs before creating new ones: a topic may have been created again under the same name.
         self.delete_logs(&before.image, &image, &delta);
         self.prepare_min_isr(&image, &delta, has_new_defaults);
@@ -93,6 +90,10 @@ impl Node {
         self.apply_configs(&image, &delta, has_new_defaults);
         // Publish the image only after the logs are open, so that no handler finds a topic without its log.
         self.publish(Published { image: Image::clone(&image), offset });
+        // Update the quotas only now: this makes housekeeping read the per-IP quotas from the published image.
+        if delta.client_quotas {
+            self.quotas.update(&image);
+        }
         if let Some(node) = self.me() {
             // Start fetching only now, because fetchers look up the leaders' addresses in the published image.
             self.fetchers.add_partitions(&node, &followers);
