@@ -10,6 +10,7 @@ mod follower_fetching;
 mod from_controller;
 mod housekeeping;
 mod isr;
+mod list_offsets;
 mod new_partitions;
 mod reassignments;
 mod throttles;

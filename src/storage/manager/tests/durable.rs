@@ -109,3 +109,24 @@ fn the_recovery_point_advances_with_every_sealed_segment() {
         assert_eq!(on_disk(root.path(), checkpoints::RECOVERY_POINT, &at), Some(minute));
     }
 }
+
+#[test]
+fn a_deleted_log_does_not_change_the_checkpoints_of_a_recreated_topic() {
+    let root = tempfile::tempdir().unwrap();
+    let (logs, at) = (open(root.path(), 1), at("t", 0));
+    let (old, _) = make(&logs, &at);
+    old.set_config(LogConfig { compact: true, ..LogConfig::default() });
+    (0..10).for_each(|_| append(&old));
+    old.flush(Offset(10)).unwrap();
+    assert!(logs.delete(&at).unwrap());
+    let (new, _) = make(&logs, &at);
+    let all = || checkpoints::ALL.map(|name| on_disk(root.path(), name, &at));
+    old.roll(now()).unwrap();
+    assert_eq!(all(), [None; 4], "the first roll should write no recovery point");
+
+    (0..3).for_each(|_| append(&new));
+    logs.tick(now().plus_ms(31_000));
+    let before = all();
+    old.truncate_to(Offset(1), now()).unwrap();
+    assert_eq!(all(), before, "a truncation should lower no checkpoint");
+}
