@@ -3,6 +3,7 @@
 
 mod admission;
 mod alter_log_dirs;
+mod controller_configs;
 mod damage;
 mod delete_records;
 mod describe;
@@ -12,6 +13,7 @@ mod housekeeping;
 mod isr;
 mod list_offsets;
 mod new_partitions;
+mod producer_ids;
 mod reassignments;
 mod throttles;
 

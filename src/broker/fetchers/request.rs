@@ -97,3 +97,28 @@ pub fn offsets(
 pub fn error(code: i16) -> ErrorCode {
     ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replication_tests::{node, start};
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_fetch_keeps_the_order_of_partitions_across_topics() {
+        let dir = tempfile::tempdir().unwrap();
+        let running = start(1, &dir, &[]).await;
+        let from_start = PartitionRequest {
+            fetch_offset: Offset(0),
+            log_start: Offset(0),
+            leader_epoch: LeaderEpoch(0),
+            last_fetched_epoch: None,
+        };
+        let (a, b) = (TopicId::from_bytes([1; 16]), TopicId::from_bytes([2; 16]));
+        let partitions = [(a, 1), (a, 2), (b, 0), (a, 0)].map(|(id, index)| ((id, PartitionIndex(index)), from_start));
+        let data = FetchRequestData { session_id: 0, epoch: 0, partitions: partitions.to_vec(), forgotten: vec![] };
+        let request = fetch(node(&running), &data, None);
+        running.stop().await.unwrap();
+        let topics: Vec<_> = request.topics.iter().map(|it| (it.topic_id, it.partitions.len())).collect();
+        assert_eq!(topics, [(a.0, 2), (b.0, 1), (a.0, 1)]);
+    }
+}

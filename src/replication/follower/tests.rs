@@ -225,6 +225,20 @@ fn a_lost_session_is_replaced() {
 }
 
 #[test]
+fn partitions_that_received_records_come_last_in_a_full_fetch() {
+    let mut fetcher = fetcher();
+    // Each response has room for the records of one partition, and is empty for the others.
+    for (ends, next) in [([11, 10, 10], [1, 2, 0]), ([11, 11, 10], [2, 0, 1]), ([12, 11, 10], [2, 1, 0])] {
+        fetcher.on_response(session(INVALID_SESSION_ID)).unwrap();
+        for (index, end) in (0..).zip(ends) {
+            let append = |follower: &mut Follower| follower.appended(Offset(end), None, Offset(99));
+            fetcher.update(key(index), LeaderEpoch(9), Offset(0), append).unwrap();
+        }
+        assert_eq!(shape(fetcher.request(Timestamp(0))), (0, 0, next.to_vec(), vec![]));
+    }
+}
+
+#[test]
 fn responses_to_outdated_requests_are_ignored() {
     let mut fetcher = fetcher();
     assert!(fetcher.current_follower(key(0)).is_some());
