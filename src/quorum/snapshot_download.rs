@@ -79,3 +79,19 @@ impl SnapshotDownload {
         Ok(snapshot)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_abandoned_download_removes_only_its_own_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = SnapshotDownload::begin(dir.path(), Mark::default()).unwrap();
+        let second = SnapshotDownload::begin(dir.path(), Mark::default()).unwrap();
+        let path = first.path.clone();
+        drop(first);
+        assert!(!host::fs::exists(path));
+        assert!(host::fs::exists(&second.path));
+    }
+}

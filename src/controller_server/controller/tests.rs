@@ -10,7 +10,8 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{
-    CreateAclsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest, FetchRequest, TopicName,
+    CreateAclsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeClusterRequest, ElectLeadersRequest,
+    FetchRequest, TopicName,
 };
 use kafka_protocol::protocol::{Encodable, Request, StrBytes};
 use model::batch::Batches;
@@ -106,6 +107,17 @@ async fn a_new_leader_serves_fetches_only_once_it_is_active() {
     let parked = timeout(TEST_TIMEOUT, node.handle_own(fetch(Offset(0), 0).with_max_wait_ms(60_000)));
     let (response, ()) = tokio::join!(parked, async { status.send_modify(|status| status.active = true) });
     assert!(response.unwrap().unwrap().responses[0].partitions[0].high_watermark >= end.0);
+    voter.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn describe_cluster_reports_authorized_operations_on_request() {
+    let voter = start().await;
+    let node = node_of(&voter);
+    let request = DescribeClusterRequest::default().with_endpoint_type(requests::CONTROLLERS);
+    assert_eq!(call(&node, "admin", 1, request.clone()).await.cluster_authorized_operations, i32::MIN);
+    let request = request.with_include_cluster_authorized_operations(true);
+    assert!(call(&node, "admin", 1, request).await.cluster_authorized_operations > 0);
     voter.stop().await;
 }
 

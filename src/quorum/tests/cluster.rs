@@ -143,6 +143,37 @@ async fn a_leader_transfers_the_leadership_before_it_stops() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_leadership_is_not_transferred_to_a_dead_follower() {
+    for (dead, alive) in [(0, 1), (1, 0)] {
+        let mut cluster = Cluster::started().await;
+        let node = cluster.leader().await.node();
+        let (followers, epoch) = (other_than(node), cluster.at(node).status().epoch);
+        // Leave the cluster idle, so that the followers' logs are equal.
+        task::sleep(Duration::from_secs(1)).await;
+        cluster.kill(followers[dead]).await;
+        cluster.stop(node).await;
+        assert!(cluster.at(followers[alive]).status().epoch > epoch, "the live follower should have taken over");
+        cluster.stop(followers[alive]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_without_a_majority_does_not_block_an_election() {
+    let cluster = Cluster::started().await;
+    let node = cluster.leader().await.node();
+    let followers = other_than(node);
+    // Leave the cluster idle, so that the leader sends only heartbeats.
+    task::sleep(Duration::from_secs(1)).await;
+    // The first follower still receives the heartbeats, but the leader gets no responses.
+    cluster.net.cut(followers[0], node);
+    cluster.net.cut(followers[1], node);
+    cluster.net.cut(node, followers[1]);
+    cluster.leader_among(&followers).await;
+    cluster.net.heal();
+    cluster.stop_and_compare().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn events_fail_without_a_majority() {
     let cluster = Cluster::started().await;
     let leader = cluster.leader().await;
