@@ -1,9 +1,15 @@
-//! Replication while large requests of clients are being handled.
+//! Which requests wait for admission while large requests of clients are being handled.
+
+use std::future::{pending, ready};
+use std::sync::Arc;
+use std::time::Duration;
 
 use client::Connection;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{ApiKey, FetchRequest};
-use wire::ApiRequestHandler;
+use model::KafkaPrincipal;
+use requests::own_requests::api_of;
+use wire::{ApiRequestHandler, Context, EncodedResponse, Header, Session};
 
 use super::{node, start};
 
@@ -20,8 +26,44 @@ async fn a_large_follower_fetch_does_not_wait_for_admission() {
     tokio::select! {
         biased;
         // This request takes all admission permits, and never ends.
-        _ = node.run(ApiKey::Produce, wire::guard::MAX_ENTRIES, std::future::pending()) => unreachable!(),
+        _ = node.run(ApiKey::Produce, wire::guard::MAX_ENTRIES, pending()) => unreachable!(),
         response = follower.call(&fetch, deadline) => drop(response.expect("the follower should get a response")),
+    }
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fetch_is_urgent_only_with_cluster_action() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS;User:broker"),
+    ];
+    let running = start(1, &dir, &settings).await;
+    let node = node(&running);
+    for (user, is_urgent) in [("broker", true), ("alice", false)] {
+        let api = api_of::<FetchRequest>().unwrap();
+        let client_id = Some("broker-2-fetcher-0".into());
+        let header = Header { api, version: api.max, correlation_id: 0, client_id, is_unknown_api_versions: false };
+        let protocol = node.config().listeners.protocol("PLAINTEXT");
+        let session = Session::new([127, 0, 0, 1].into(), "PLAINTEXT".into(), protocol);
+        let context = Context::new(header, Arc::new(Session { principal: KafkaPrincipal::user(user), ..session }));
+        assert_eq!(node.is_urgent(&context, 2_000), is_urgent, "{user}");
+    }
+    running.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_produce_does_not_wait_for_a_forwarded_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start(1, &dir, &[]).await;
+    let node = node(&running);
+    tokio::select! {
+        biased;
+        // This request has the maximum size, and no controller ever responds to it.
+        _ = node.run(ApiKey::CreateTopics, wire::guard::MAX_ENTRIES, pending()) => unreachable!(),
+        outcome = node.run(ApiKey::Produce, 2_000, ready(Ok(EncodedResponse::Nothing))) => assert!(outcome.is_ok()),
+        () = host::task::sleep(Duration::from_secs(4)) => panic!("the Produce request was not admitted"),
     }
     running.stop().await.unwrap();
 }

@@ -157,6 +157,17 @@ fn markers_are_written_until_every_partition_has_one() {
 }
 
 #[test]
+fn markers_are_not_written_again_while_an_attempt_is_pending() {
+    for state in [PrepareCommit, PrepareAbort] {
+        let (mut coordinator, _) = in_state(state, V0);
+        coordinator.pass(600_000);
+        assert_eq!(coordinator.markers.len(), 1, "a second marker could end the producer's next transaction");
+        coordinator.write_markers();
+        assert!(!coordinator.state().is_open());
+    }
+}
+
+#[test]
 fn a_new_coordinator_continues_where_the_old_one_left_off() {
     for state in [Ongoing, PrepareCommit, PrepareAbort] {
         let (old, _) = in_state(state, V2);
