@@ -112,4 +112,15 @@ mod tests {
             assert_eq!(DelegationTokens::new(&config).is_enabled(), is_enabled, "{secret:?}");
         }
     }
+
+    fn enabled() -> DelegationTokens {
+        DelegationTokens { secret: Some("secret".to_owned()), derived: Mutex::default() }
+    }
+
+    #[test]
+    fn creating_or_describing_a_token_leaves_no_secret_behind() {
+        let tokens = enabled();
+        assert_eq!(tokens.hmac("id"), delegation_token_hmac("secret", "id"));
+        assert!(tokens.derived.lock().is_empty());
+    }
 }

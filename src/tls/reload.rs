@@ -129,3 +129,30 @@ impl<T> std::fmt::Debug for Reloading<T> {
         write!(f, "Reloading({})", self.listener)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use config::preset;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reload_is_retried_after_an_io_error() {
+        static READS: AtomicI64 = AtomicI64::new(0);
+        fn read(_: &Settings<'_>) -> Result<Loaded<i64>, TlsError> {
+            match READS.fetch_add(1, Relaxed) {
+                1 => Err(TlsError::File { path: "store".into(), error: std::io::ErrorKind::PermissionDenied.into() }),
+                number => Ok(Loaded { tls: Arc::new(number), certificate: None }),
+            }
+        }
+        let new_config = || Arc::new(NodeConfig::from_settings(preset::single_node()).unwrap());
+        let shared: SharedConfig = Arc::new(ArcSwap::new(new_config()));
+        let reloading = Reloading::<i64>::new(&shared, "TLS", read).unwrap();
+        shared.store(new_config());
+        // The first reload fails, the second succeeds, and the third has nothing to read.
+        for expected in [0, 2, 2] {
+            reloading.next_check.store(i64::MIN, Relaxed);
+            assert_eq!(*reloading.current().await, expected);
+        }
+    }
+}

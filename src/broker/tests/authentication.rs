@@ -9,6 +9,7 @@ use bytes::Bytes;
 use client::{ChannelBuilder, Connection, Login};
 use config::{NodeConfig, preset};
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use security::Mechanism;
@@ -153,5 +154,64 @@ async fn a_session_expires_unless_the_client_reauthenticates() {
     assert_eq!(brokers(&mut other_node).await.unwrap(), 1, "a node's connection should re-authenticate by itself");
     lazy.send(&frame(0, &MetadataRequest::default())).await.unwrap();
     assert!(lazy_responses.next().await.is_err(), "a connection that did not re-authenticate should be closed");
+    node.stop().await.unwrap();
+}
+
+/// Sets dynamic configs of one of the node's listeners, and returns the error code.
+async fn alter_listener(admin: &mut Connection, listener: &str, configs: &[(&str, &str)]) -> i16 {
+    let configs = configs.iter().map(|(key, value)| {
+        AlterableConfig::default()
+            .with_name(StrBytes::from_string(format!("listener.name.{listener}.{key}")))
+            .with_value(Some(StrBytes::from_string((*value).to_owned())))
+    });
+    let broker = AlterConfigsResource::default().with_resource_type(4).with_resource_name("1".into());
+    let resources = vec![broker.with_configs(configs.collect())];
+    let request = IncrementalAlterConfigsRequest::default().with_resources(resources);
+    admin.call(&request, host::clock::monotonic().plus_ms(30_000)).await.unwrap().responses[0].error_code
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unusable_dynamic_key_store_or_trust_store_is_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = |name: &str| format!("{}/../tls/testdata/{name}", env!("CARGO_MANIFEST_DIR"));
+    let (original, other_subject) = (store("broker.pem"), store("version1.pem"));
+    let copy = dir.path().join("copy.pem").display().to_string();
+    std::fs::copy(&original, &copy).unwrap();
+    let settings = [
+        ("listeners", "CLIENTS://127.0.0.1:0,TLS://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
+        ("listener.security.protocol.map", "CLIENTS:SASL_PLAINTEXT,TLS:SSL,CONTROLLER:PLAINTEXT"),
+        ("ssl.keystore.type", "PEM"),
+        ("ssl.keystore.location", copy.as_str()),
+        ("ssl.key.password", "pemkey"),
+    ];
+    let data = tempfile::tempdir().unwrap();
+    let node = node(&data, &settings).await;
+    let mut admin = connect(node.addresses()[0], Some((Mechanism::Plain, "admin", "a"))).await.unwrap();
+    // Remove the file: new certificates must be compared with the one in use.
+    std::fs::remove_file(&copy).unwrap();
+    let (valid, invalid) = (("ssl.keystore.location", original.as_str()), model::ErrorCode::InvalidRequest.code());
+    for configs in [
+        vec![("ssl.keystore.location", "/missing")],
+        vec![("ssl.keystore.location", other_subject.as_str())],
+        vec![valid, ("ssl.key.password", "wrong")],
+        vec![valid, ("ssl.truststore.location", "/missing")],
+    ] {
+        assert_eq!(alter_listener(&mut admin, "tls", &configs).await, invalid, "{configs:?}");
+    }
+    // The missing file does not prevent unrelated changes.
+    assert_eq!(alter_listener(&mut admin, "tls", &[("max.connections", "10")]).await, 0);
+    assert_eq!(alter_listener(&mut admin, "tls", &[valid]).await, 0);
+    node.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_malformed_dynamic_jaas_config_locks_nobody_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(&dir, &[]).await;
+    let (address, login) = (node.addresses()[0], Some((Mechanism::Plain, "admin", "a")));
+    let mut admin = connect(address, login).await.unwrap();
+    let code = alter_listener(&mut admin, "clients", &[("plain.sasl.jaas.config", "malformed")]).await;
+    assert_eq!(code, model::ErrorCode::InvalidRequest.code());
+    assert!(connect(address, login).await.is_ok());
     node.stop().await.unwrap();
 }
