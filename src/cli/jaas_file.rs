@@ -45,6 +45,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_broker_gets_a_login_for_the_controller_listener() {
+        let mut settings = Settings::from([("controller.listener.names".into(), "CONTROLLER".into())]);
+        add(&mut settings, "KafkaServer { x.PlainLoginModule required; };").unwrap();
+        assert!(settings.contains_key("listener.name.controller.plain.sasl.jaas.config"));
+    }
+
+    #[test]
     fn a_listeners_own_section_takes_precedence() {
         let text = "KafkaServer { x.PlainLoginModule required user_a=\"1\"; x.ScramLoginModule required; \
                     x.OAuthBearerLoginModule required; };\n\

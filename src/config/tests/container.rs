@@ -79,3 +79,9 @@ fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
     // cluster.
     assert!(of("zookeeper:2181").unwrap_err().to_string().contains("ZooKeeper at zookeeper:2181 is not supported"));
 }
+
+#[test]
+fn empty_listeners_are_derived_from_advertised_ones() {
+    let variables = [("KAFKA_LISTENERS", ""), ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://localhost:9092")];
+    assert_eq!(settings(&variables, "").unwrap()["listeners"], "PLAINTEXT://0.0.0.0:9092");
+}

@@ -149,3 +149,19 @@ fn invalid_changes_are_rejected_with_kafkas_messages() {
         assert_eq!(ours, kafkas, "{tried}");
     }
 }
+
+#[test]
+fn invalid_stored_values_are_described_as_written() {
+    // Apache Kafka 3 accepts this segment size.
+    let own = settings(&[("segment.bytes", "1000"), ("consumer.session.timeout.ms", "0"), ("interval.ms", "x")]);
+    for (resource, name) in [
+        (Resource::Topic(&own), "segment.bytes"),
+        (Resource::Group(&own), "consumer.session.timeout.ms"),
+        (Resource::ClientMetrics(&own), "interval.ms"),
+    ] {
+        let all = describe(&node(), resource).expect("describe should succeed");
+        let described = all.iter().find(|d| d.name == name).expect("the key should be listed");
+        assert_eq!(described.value.as_ref(), own.get(name));
+        assert!(!described.is_default());
+    }
+}

@@ -143,3 +143,12 @@ fn policies_and_custom_principal_builders_are_rejected() {
     let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
     assert!(node(&format!("principal.builder.class={default}")).is_ok());
 }
+
+#[test]
+fn trailing_commas_in_maps_are_ignored() {
+    let maps = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT, \
+                max.connections.per.ip.overrides=a:1,,";
+    let config = node(maps).expect("the config should be valid");
+    assert_eq!((config.listeners.protocols.len(), config.max_connections_per_ip_overrides.len()), (2, 1));
+    assert!(node("max.connections.per.ip.overrides=a:1,,b:2").is_err());
+}

@@ -205,3 +205,13 @@ fn a_config_from_an_older_kafka_does_not_prevent_changes() {
     send(&mut script, "", alter(2, "t", &[("message.format.version", 0, Some("2.8"))]));
     assert!(script.text().contains("Unknown topic config name"));
 }
+
+#[test]
+fn trailing_commas_of_appended_values_are_ignored() {
+    let topic = metadata::ConfigResource::topic("t1");
+    for (value, expected) in [("compact,", "delete,compact"), ("compact,,", "delete,compact"), (",", "delete")] {
+        let append = crate::ConfigChange { name: "cleanup.policy".into(), operation: 2, value: Some(value.into()) };
+        let configs = crate::altered_configs(&topic, config::Settings::new(), &[append]).unwrap();
+        assert_eq!(configs["cleanup.policy"], expected);
+    }
+}

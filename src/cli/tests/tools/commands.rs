@@ -1,5 +1,6 @@
 //! Special cases of individual commands.
 
+use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -51,6 +52,41 @@ fn options_that_precede_the_container_command_are_applied() {
     let printed = ottla(line, &[("KAFKA_NUM_PARTITIONS", "2")]).unwrap();
     assert!(printed.contains("num.partitions=7\n"), "{printed}");
     assert!(printed.contains(&format!("{}=true\n", config::CONSOLE_ENABLE)), "{printed}");
+}
+
+/// The options that enable variables such as `${env:NAME}`.
+const ENV_PROVIDER: &str = "--override config.providers=env \
+    --override config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider";
+
+#[test]
+fn providers_and_the_jaas_file_apply_without_a_configuration_file() {
+    // The invalid node id makes sure that no node starts.
+    let error = ottla(&format!("{ENV_PROVIDER} --override node.id=${{env:ID}}"), &[("ID", "seven")]).unwrap_err();
+    assert!(error.contains("seven"), "{error}");
+    let variables = [("KAFKA_OPTS", "-Djava.security.auth.login.config=absent.conf")];
+    let error = ottla("--override node.id=x", &variables).unwrap_err();
+    assert!(error.contains("KAFKA_OPTS: absent.conf"), "{error}");
+}
+
+#[test]
+fn the_jaas_file_applies_to_listeners_from_a_provider() {
+    let dir = tempfile::tempdir().unwrap();
+    let jaas = "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_a=\"1\"; };";
+    std::fs::write(dir.path().join("jaas.conf"), jaas).unwrap();
+    let mut lines: Vec<_> = config::preset::single_node().iter().map(|(key, value)| format!("{key}={value}")).collect();
+    lines.push("listeners=${env:LISTENERS}".into());
+    lines.push("listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,USERS:SASL_PLAINTEXT".into());
+    lines.push("sasl.enabled.mechanisms=PLAIN".into());
+    std::fs::write(dir.path().join("server.properties"), lines.join("\n")).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    command.args(["serve", "--config", "server.properties"]).args(ENV_PROVIDER.split_whitespace());
+    command.env("KAFKA_OPTS", "-Djava.security.auth.login.config=jaas.conf");
+    command.env("LISTENERS", "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0,USERS://127.0.0.1:0");
+    let mut node = command.current_dir(dir.path()).stdout(Stdio::piped()).spawn().unwrap();
+    let first_line = BufReader::new(node.stdout.take().unwrap()).lines().next();
+    node.kill().unwrap();
+    node.wait().unwrap();
+    assert!(first_line.expect("the node should start").unwrap().starts_with("ottla is ready"));
 }
 
 #[test]
