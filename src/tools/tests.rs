@@ -2,23 +2,26 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
 use client::ChannelBuilder;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsResponse, BrokerId, DescribeClusterResponse, DescribeConfigsResponse, DescribeQuorumResponse,
-    ListPartitionReassignmentsResponse, MetadataResponse, ResponseHeader,
+    ApiKey, ApiVersionsResponse, BrokerId, DescribeClusterResponse, DescribeConfigsResponse, DescribeLogDirsResponse,
+    DescribeQuorumResponse, FindCoordinatorResponse, ListPartitionReassignmentsResponse, MetadataRequest,
+    MetadataResponse, OffsetDeleteRequest, OffsetDeleteResponse, ResponseHeader,
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
 use model::ErrorCode;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, CoordinatorType};
 use crate::protocol::{string, topic_name};
 use crate::queries;
 
@@ -141,4 +144,70 @@ async fn a_dead_leader_is_waited_for_only_once() {
         let partitions = topic.expect("the dead leader should not be retried").unwrap().partitions;
         assert_eq!((partitions[0].leader, partitions[0].end_offset), (Some(2), None));
     }
+}
+
+#[tokio::test]
+async fn the_health_check_tolerates_unreadable_topic_configs() {
+    let deleted: Respond = |key, version| match key {
+        ApiKey::DescribeConfigs => encode(&topic_configs(ErrorCode::UnknownTopicOrPartition), version),
+        key => with_dead_broker(key, version),
+    };
+    let denied: Respond = |key, version| match key {
+        ApiKey::DescribeConfigs => encode(&topic_configs(ErrorCode::TopicAuthorizationFailed), version),
+        key => with_dead_broker(key, version),
+    };
+    for respond in [deleted, denied] {
+        let health = queries::health(&mut mock(&[-1], respond).await, 90).await.unwrap();
+        let subjects: Vec<&str> = health.problems.iter().map(|problem| problem.subject.as_str()).collect();
+        assert_eq!(subjects, ["quorum", "topic orders", "broker 2"]);
+    }
+}
+
+#[tokio::test]
+async fn a_deleted_topic_has_no_hanging_transactions() {
+    let mut cluster = mock(&[], with_dead_broker).await;
+    let partitions = vec![model::TopicPartition::new("deleted", 0_i32)];
+    assert!(crate::txn::hanging::find(&mut cluster, partitions, 0).await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn the_size_of_a_broker_is_unknown_if_access_is_denied() {
+    let respond: Respond = |key, version| {
+        let code = ErrorCode::ClusterAuthorizationFailed.code();
+        let brokers = vec![DescribeClusterBroker::default().with_broker_id(BrokerId(1))];
+        match key {
+            ApiKey::DescribeCluster => encode(&DescribeClusterResponse::default().with_brokers(brokers), version),
+            _ => encode(&DescribeLogDirsResponse::default().with_error_code(code), version),
+        }
+    };
+    let brokers = queries::brokers(&mut mock(&[1], respond).await).await.unwrap();
+    assert_eq!(brokers[0].log_bytes, None);
+}
+
+#[tokio::test]
+async fn an_unreachable_coordinator_is_looked_up_again() {
+    static OPEN_PORT: AtomicI32 = AtomicI32::new(0);
+    // The first lookup returns port 1, which is closed.
+    static NEXT_PORT: AtomicI32 = AtomicI32::new(1);
+    let respond: Respond = |key, version| {
+        if key == ApiKey::OffsetDelete {
+            return encode(&OffsetDeleteResponse::default(), version);
+        }
+        let port = NEXT_PORT.swap(OPEN_PORT.load(Ordering::SeqCst), Ordering::SeqCst);
+        let coordinator = Coordinator::default().with_host(string("127.0.0.1")).with_port(port);
+        encode(&FindCoordinatorResponse::default().with_coordinators(vec![coordinator]), version)
+    };
+    let mut cluster = mock(&[], respond).await;
+    let brokers = cluster.metadata(&MetadataRequest::default()).await.unwrap().brokers;
+    OPEN_PORT.store(brokers[0].port, Ordering::SeqCst);
+    let code = |response: &OffsetDeleteResponse| response.error_code;
+    cluster.call_coordinator(CoordinatorType::Group, "billing", &OffsetDeleteRequest::default(), code).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn partitions_that_cannot_be_checked_for_transactions_are_reported() {
+    let cluster = mock(&[-1], with_dead_broker).await;
+    let report = queries::run(cluster, &["txn", "blocking"].map(str::to_owned)).await.unwrap();
+    assert!(report.has_failures());
+    assert_eq!(report.json()["unchecked"][0], "orders-0");
 }

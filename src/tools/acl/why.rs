@@ -144,4 +144,11 @@ mod tests {
         assert_eq!(resource("cluster"), Ok((ResourceType::Cluster, CLUSTER.to_owned())));
         assert!(resource("orders").is_err());
     }
+
+    #[test]
+    fn an_ipv6_host_is_spelled_as_brokers_spell_it() {
+        let command = <WhyArgs as clap::Args>::augment_args(clap::Command::new("why"));
+        let matches = command.try_get_matches_from(["why", "User:alice", "Read", "topic:a", "--host=::1"]).unwrap();
+        assert_eq!(matches.get_one::<String>("host").unwrap(), "0:0:0:0:0:0:0:1");
+    }
 }

@@ -140,7 +140,10 @@ fn differences(left: &Values, right: &Values) -> Vec<Difference> {
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::describe_configs_response::DescribeConfigsSynonym;
+
     use super::*;
+    use crate::protocol::string;
 
     #[test]
     fn a_missing_key_differs_from_a_value() {
@@ -150,5 +153,15 @@ mod tests {
         let found = differences(&side(&[("a", "1"), ("b", "2"), ("c", "3")]), &side(&[("a", "1"), ("b", "0")]));
         let found: Vec<_> = found.iter().map(|it| (it.key.as_str(), it.values[1].as_deref())).collect();
         assert_eq!(found, [("b", Some("0")), ("c", None)]);
+    }
+
+    #[test]
+    fn a_default_has_the_unit_of_its_key() {
+        let hours = DescribeConfigsSynonym::default()
+            .with_name(string("log.retention.hours"))
+            .with_value(Some(string("168")))
+            .with_source(DEFAULT_CONFIG);
+        let config = DescribeConfigsResourceResult::default().with_name(string("retention.ms"));
+        assert_eq!(default(ResourceType::Topic, &config.with_synonyms(vec![hours])).as_deref(), Some("604800000"));
     }
 }

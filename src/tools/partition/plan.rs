@@ -237,4 +237,12 @@ mod tests {
             assert_eq!(plan.iter().filter(|planned| planned.to[0] == id).count(), 1, "{plan:?}");
         }
     }
+
+    #[test]
+    fn removing_replicas_keeps_as_many_racks_as_possible() {
+        let partitions = topic(&[&[1, 2, 3], &[3, 1, 2]]);
+        let all = brokers(&[(1, "a"), (2, "a"), (3, "b")]);
+        let plan = relocate(&partitions, &partitions, &all, &BTreeSet::new(), Some(2)).unwrap();
+        assert_eq!(to(&plan), [[1, 3], [3, 1]]);
+    }
 }

@@ -124,4 +124,10 @@ mod tests {
         assert_eq!(check(&format!("{one},{one}")), Err("a-0 is listed twice".to_owned()));
         assert!(check(r#"{"topic":"a","partition":0,"replicas":[1,1]}"#).unwrap_err().contains("a broker twice"));
     }
+
+    #[test]
+    fn the_version_is_optional() {
+        let text = r#"{"partitions":[{"topic":"a","partition":0,"replicas":[1]}]}"#;
+        assert_eq!(serde_json::from_str::<ReassignmentFile>(text).unwrap().check(), Ok(()));
+    }
 }
