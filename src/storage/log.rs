@@ -67,8 +67,8 @@ use snapshots::Snapshots;
 
 /// The log of one partition. All methods take `&self` and may be called from any thread.
 ///
-/// Lock order: `flushing`, `writer`, `segments`, then `epochs` or `log_end`. Only `flushing` and `writer` are held
-/// during slow disk I/O.
+/// Lock order: `flushing`, `writer`, `checkpoints`, `segments`, then `epochs` or `log_end`. Only the first three are
+/// held during slow disk I/O.
 #[derive(Debug)]
 pub struct Log {
     partition_dir: Arc<PartitionDir>,
@@ -92,8 +92,9 @@ pub struct Log {
     flushing: Mutex<()>,
     /// True if a sealed (no longer active) segment has unsynced files, for example its indexes.
     is_sealed_dirty: AtomicBool,
-    /// The checkpoints of the log directory, and this log's key in them.
-    checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
+    /// The checkpoints of the log directory, and this log's key in them; `None` once the log is deleted. The read lock
+    /// is held while the log writes to them.
+    checkpoints: RwLock<Option<(Arc<DirCheckpoints>, TopicPartition)>>,
     /// Incremented before each truncation. A flush or copy step that overlaps a truncation discards its result.
     truncations: AtomicU64,
     /// The offset up to which the log is compacted, or -1.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use host::task::TimeSlice;
 use indexmap::IndexMap;
 use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use kafka_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse};
@@ -49,6 +50,7 @@ impl Handle<ListOffsetsRequest> for Node {
             _ => VisibleEnd::LogEnd,
         };
         let requester = Requester { visible_end, of_any_replica: request.replica_id.0 == -2 };
+        let mut time_slice = TimeSlice::default();
         let mut topics: IndexMap<_, IndexMap<i32, _>> = IndexMap::new();
         let mut duplicates = BTreeSet::new();
         for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
@@ -60,9 +62,13 @@ impl Handle<ListOffsetsRequest> for Node {
             }
         }
         let rights = self.authorization(context);
-        let topics = topics.into_iter().map(|(name, requested)| {
+        let mut responses = Vec::with_capacity(topics.len());
+        for (name, requested) in topics {
             let is_authorized = rights.topic(AclOperation::Describe, &name);
-            let partitions = requested.into_iter().map(|(index, requested)| {
+            let mut partitions = Vec::with_capacity(requested.len());
+            for (index, requested) in requested {
+                // Each lookup by timestamp may decompress a large batch, so let other expensive requests take turns.
+                time_slice.yield_if_over().await;
                 let result = if !is_authorized {
                     Err(ErrorCode::TopicAuthorizationFailed)
                 } else if duplicates.contains(&(name.clone(), index)) {
@@ -73,7 +79,7 @@ impl Handle<ListOffsetsRequest> for Node {
                     self.offset_at(&name, index, requested.current_leader_epoch, requested.timestamp, requester)
                 };
                 let response = ListOffsetsPartitionResponse::default().with_partition_index(index);
-                match result {
+                partitions.push(match result {
                     Ok(Some((timestamp, offset, epoch))) => {
                         let epoch = if context.knows_leader_epoch_of_offsets() { epoch.0 } else { -1 };
                         response.with_timestamp(timestamp.0).with_offset(offset.0).with_leader_epoch(epoch)
@@ -83,12 +89,11 @@ impl Handle<ListOffsetsRequest> for Node {
                         response.with_error_code(ErrorCode::LeaderNotAvailable.code())
                     }
                     Err(error) => response.with_error_code(error.code()),
-                }
-            });
-            let partitions = partitions.collect();
-            ListOffsetsTopicResponse::default().with_name(name.clone()).with_partitions(partitions)
-        });
-        ListOffsetsResponse::default().with_topics(topics.collect()).into()
+                });
+            }
+            responses.push(ListOffsetsTopicResponse::default().with_name(name).with_partitions(partitions));
+        }
+        ListOffsetsResponse::default().with_topics(responses).into()
     }
 }
 

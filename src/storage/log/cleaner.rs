@@ -475,7 +475,7 @@ impl SegmentGroup {
         let modified = self.segments.last().map_or(Ok(now), |last| last.modified())?;
         let new = self.output.finish(modified)?;
         log.secure_sealed()?;
-        let swapped = log.replace_segments(&self.segments, &new, generation, now);
+        let swapped = log.replace_segments(self.segments, &new, generation, now);
         if matches!(swapped, Ok(false)) {
             return Err(CleanError::Interrupted);
         }

@@ -75,7 +75,8 @@ impl Log {
     /// compaction gaps above the recovery point for data loss.
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;
-        let Some((checkpoints, at)) = &self.checkpoints else { return Ok(()) };
+        let attached = self.checkpoints.read();
+        let Some((checkpoints, at)) = &*attached else { return Ok(()) };
         Ok(checkpoints.set_recovery_point(at, || self.recovery_checkpoint())?)
     }
 

@@ -62,6 +62,12 @@ impl Log {
         self.partition_dir.rename(to).map_err(|error| self.fail(error))
     }
 
+    /// Stops the log from writing to the checkpoints of its log directory, and waits for a write in progress. Called
+    /// when the log is deleted: a compaction or append may still be running when a new log takes over its name.
+    pub(crate) fn detach_checkpoints(&self) {
+        *self.checkpoints.write() = None;
+    }
+
     /// Deletes the log and its directory immediately. Readers can still read the files that they have open.
     pub fn delete(&self) -> io::Result<()> {
         let mut writer = self.writer.lock();

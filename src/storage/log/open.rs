@@ -149,7 +149,7 @@ impl Log {
             }),
             flushing: Mutex::new(()),
             is_sealed_dirty: AtomicBool::new(is_sealed_dirty),
-            checkpoints: options.checkpoints,
+            checkpoints: RwLock::new(options.checkpoints),
             cleaner_checkpoint: AtomicI64::new(options.cleaner_checkpoint.map_or(-1, |offset| offset.0)),
             cleaner_checkpoint_lowered: AtomicBool::new(false),
             cleaning_generation: AtomicU64::new(0),

@@ -236,8 +236,9 @@ impl<'a> LogLoader<'a> {
             segments.push(segment);
         }
         // Delete segments newest first, and truncate last, so that a crash in between leaves no gap in the log.
-        for segment in lost.iter().rev() {
-            self.delete_segment(segment)?;
+        // Drop each one at once, which closes its files.
+        for segment in lost.into_iter().rev() {
+            self.delete_segment(&segment)?;
         }
         if let Some(last) = segments.last().filter(|_| truncated) {
             last.truncate_file()?;

@@ -109,13 +109,15 @@ impl Log {
         if count == segments.len() {
             self.roll_at(writer, self.end_offset(), now)?;
         }
+        // Drop this copy of the list, which would keep the files of all deleted segments open.
+        drop(segments);
         // Raise the log start offset before removing the segments. Otherwise a concurrent read would silently skip the
         // deleted records instead of failing as out of range.
         let start = self.segments.read().get(count).map_or(Offset(0), |segment| segment.base);
         let is_raised = self.start.fetch_max(start.0, Ordering::AcqRel) < start.0;
         let mut finish = || -> io::Result<()> {
             let deleted: Vec<_> = self.segments.write().drain(..count).collect();
-            for segment in &deleted {
+            for segment in deleted {
                 self.delete_segment(writer, segment, now)?;
             }
             if is_raised { self.on_log_start(writer, start) } else { Ok(()) }
@@ -126,9 +128,13 @@ impl Log {
 
     /// Deletes the files and the producer snapshot of a segment that is no longer in the segment list. All files are
     /// renamed first and removed later.
-    pub(super) fn delete_segment(&self, writer: &mut Writer, segment: &Arc<Segment>, now: Timestamp) -> io::Result<()> {
+    ///
+    /// The files stay open until the last reference to the segment is dropped. The caller must not keep one, or
+    /// deleting many segments would exceed the limit on open files.
+    pub(super) fn delete_segment(&self, writer: &mut Writer, segment: Arc<Segment>, now: Timestamp) -> io::Result<()> {
+        let base = segment.base;
         self.delete_segment_files(writer, segment, now)?;
-        self.delete_snapshot(writer, segment.base, now)
+        self.delete_snapshot(writer, base, now)
     }
 
     /// Deletes the producer snapshot at a segment's base offset. It is renamed first and removed later.
@@ -141,12 +147,12 @@ impl Log {
     pub(super) fn delete_segment_files(
         &self,
         writer: &mut Writer,
-        segment: &Arc<Segment>,
+        segment: Arc<Segment>,
         now: Timestamp,
     ) -> io::Result<()> {
         let due = now.plus_ms(self.config.load().file_delete_delay_ms);
         writer.deleted_files.renamed(segment.mark_deleted()?, due);
-        self.recently_read.lock().retain(|kept| !Arc::ptr_eq(kept, segment));
+        self.recently_read.lock().retain(|kept| !Arc::ptr_eq(kept, &segment));
         segment.close_file();
         writer.unsynced.files = true;
         Ok(())

@@ -69,7 +69,7 @@ impl Log {
         // write one before the first roll, unless the periodic checkpoint already has.
         if config.compact
             && self.segment_count() == 1
-            && let Some((checkpoints, at)) = &self.checkpoints
+            && let Some((checkpoints, at)) = &*self.checkpoints.read()
             && !checkpoints.has_recovery_point(at)
         {
             checkpoints.set_recovery_point(at, || self.recovery_checkpoint())?;

@@ -35,23 +35,24 @@ impl Log {
     /// is deleted.
     pub(super) fn replace_segments(
         &self,
-        old: &[Arc<Segment>],
+        old: Vec<Arc<Segment>>,
         new: &[Arc<Segment>],
         generation: u64,
         now: Timestamp,
     ) -> Result<bool, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
-        let Some(at) = self.index_of(old).filter(|_| !self.is_aborted(generation)) else { return Ok(false) };
-        let mut finish = || -> io::Result<()> {
+        let Some(at) = self.index_of(&old).filter(|_| !self.is_aborted(generation)) else { return Ok(false) };
+        let finish = || -> io::Result<()> {
             for segment in new.iter().rev() {
                 segment.rename(SWAP)?;
             }
             self.segments.write().splice(at..at + old.len(), new.iter().cloned());
             for segment in old {
+                let base = segment.base;
                 self.delete_segment_files(&mut writer, segment, now)?;
-                if !new.iter().any(|new| new.base == segment.base) {
-                    self.delete_snapshot(&mut writer, segment.base, now)?;
+                if !new.iter().any(|new| new.base == base) {
+                    self.delete_snapshot(&mut writer, base, now)?;
                 }
             }
             for segment in new {

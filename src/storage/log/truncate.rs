@@ -53,7 +53,7 @@ impl Log {
             segments.split_off(kept)
         };
         // Delete newest first: a crash in between must not leave a gap in the log.
-        for segment in removed.iter().rev() {
+        for segment in removed.into_iter().rev() {
             self.delete_segment(writer, segment, now)?;
         }
         let Some(active) = self.active() else { return Ok(()) };
@@ -82,7 +82,7 @@ impl Log {
         self.lower_cleaner_checkpoint(offset);
         self.high_watermark.store(offset.0, Ordering::Release);
         let removed = std::mem::take(&mut *self.segments.write());
-        for segment in removed.iter().rev() {
+        for segment in removed.into_iter().rev() {
             self.delete_segment(writer, segment, now)?;
         }
         let segment = Arc::new(Segment::create(&self.partition_dir, offset, now, None)?);
@@ -111,13 +111,14 @@ impl Log {
     }
 
     pub(super) fn limit_checkpoints(&self, limit: Limit) {
-        if let Some((checkpoints, at)) = &self.checkpoints {
+        if let Some((checkpoints, at)) = &*self.checkpoints.read() {
             checkpoints.limit(at, limit);
         }
     }
 
     pub(super) fn apply_checkpoint_limits(&self) -> io::Result<()> {
-        let Some((checkpoints, _)) = &self.checkpoints else { return Ok(()) };
+        let attached = self.checkpoints.read();
+        let Some((checkpoints, _)) = &*attached else { return Ok(()) };
         checkpoints.apply_limits().map_err(io::Error::other)
     }
 

@@ -108,6 +108,7 @@ impl LogManager {
 
     /// Schedules the removal of a log that already has the suffix `-delete`, and marks the checkpoints as stale.
     pub(super) fn schedule_deletion(&self, path: PathBuf, Hosted { log, dir }: Hosted) {
+        log.detach_checkpoints();
         self.schedule_path_deletion(path, Some(log), dir);
     }
 
