@@ -18,6 +18,7 @@ mod coordinators;
 mod delayed_fetch;
 mod delayed_produce;
 mod directories;
+mod dynamic_config;
 mod fetchers;
 mod groups;
 mod handlers;
@@ -130,6 +131,8 @@ struct RunningController {
     server: Server,
     liveness_monitor: BrokerLivenessMonitor,
     registration: ControllerRegistration,
+    /// Applies dynamic configurations, unless the node also has the broker role.
+    config_publisher: Option<Worker>,
 }
 
 /// Parts of a node with the broker role.
@@ -199,7 +202,11 @@ impl Running {
                 let server = bound_controller.serve(Arc::new(ControllerService(local.clone())));
                 let liveness_monitor = BrokerLivenessMonitor::start(quorum.clone(), config.node_id, &tasks);
                 let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
-                Some(RunningController { server, liveness_monitor, registration })
+                let config_publisher = (!config.is_broker).then(|| {
+                    let publishing = dynamic_config::publish(shared_config.clone(), limits.clone(), quorum.watch());
+                    Worker::essential(&tasks, "config publisher", |_| publishing)
+                });
+                Some(RunningController { server, liveness_monitor, registration, config_publisher })
             }
         };
 
@@ -367,6 +374,9 @@ impl Running {
             Metadata::Observer(observer) => observer.shutdown().await,
         }
         if let Some(controller) = self.controller {
+            if let Some(publisher) = controller.config_publisher {
+                publisher.cancel().await;
+            }
             controller.registration.stop().await;
             controller.liveness_monitor.stop().await;
             controller.server.stop(GRACE).await;

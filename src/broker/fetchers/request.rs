@@ -16,9 +16,14 @@ use crate::text::topic_name;
 pub fn fetch(node: &Node, request: &FetchRequestData, ready_ms: Option<i64>) -> FetchRequest {
     let config = node.config();
     let replication = &config.replication;
-    let mut topics: IndexMap<TopicId, Vec<FetchPartition>> = IndexMap::new();
+    // Group only adjacent partitions by topic, to keep their order. A topic may thus be listed more than once.
+    let mut topics: Vec<(TopicId, Vec<FetchPartition>)> = Vec::new();
     for ((topic, index), request) in &request.partitions {
-        topics.entry(*topic).or_default().push(partition(*index, request, replication.fetch_max_bytes));
+        let next = partition(*index, request, replication.fetch_max_bytes);
+        match topics.last_mut() {
+            Some((last, partitions)) if *last == *topic => partitions.push(next),
+            _ => topics.push((*topic, vec![next])),
+        }
     }
     let mut forgotten: IndexMap<TopicId, Vec<i32>> = IndexMap::new();
     for (topic, index) in &request.forgotten {

@@ -4,11 +4,9 @@
 use std::sync::Arc;
 
 use metadata::{ConfigResource, Delta, Image, ResourceType, Topic};
-use requests::ProcessEnvironment;
-use requests::describe_configs::dynamic_configs;
-use tracing::warn;
 
 use crate::directories;
+use crate::dynamic_config;
 use crate::handlers::client_telemetry::subscriptions;
 use crate::node::Node;
 use crate::topic_settings::TopicSettings;
@@ -75,24 +73,11 @@ impl Node {
 
     /// Applies the dynamic broker configurations in `image`: both this broker's own and the cluster-wide defaults.
     pub fn apply_dynamic(&self, image: &Image) {
-        let (cluster, mut own) = dynamic_configs(image, self.id());
-        // Resolve config provider variables in the per-broker configurations only. Variables are allowed only in
-        // sensitive configurations, which cannot be set cluster-wide.
-        for error in config::resolve_dynamic(&self.config(), &mut own, &ProcessEnvironment) {
-            warn!(%error, "a dynamic configuration cannot be resolved and is ignored");
+        let Some(config) = dynamic_config::resolve(&self.config(), image) else { return };
+        self.throttles.apply_config(&config);
+        if self.logs.set_cordoned_dirs(&directories::cordoned(&config)) {
+            self.lifecycle.wake();
         }
-        match self.config().with_dynamic(&cluster, &own) {
-            Err(error) => warn!(%error, "the dynamic configuration is inconsistent and is ignored"),
-            Ok((config, ignored)) => {
-                for key in ignored {
-                    warn!(key, "the value of a dynamic configuration is invalid and is ignored");
-                }
-                self.throttles.apply_config(&config);
-                if self.logs.set_cordoned_dirs(&directories::cordoned(&config)) {
-                    self.lifecycle.wake();
-                }
-                self.set_config(config);
-            }
-        }
+        self.set_config(config);
     }
 }

@@ -30,7 +30,7 @@ pub struct FetchRequestData {
     pub session_id: i32,
     /// The session epoch; 0 opens a session.
     pub epoch: i32,
-    /// Partitions that are new to the session, or whose fetch parameters have changed.
+    /// Partitions that are new to the session, or whose fetch parameters have changed. Send them in this order.
     pub partitions: Vec<(TopicIdPartition, PartitionRequest)>,
     /// Partitions to remove from the session.
     pub forgotten: Vec<TopicIdPartition>,
@@ -50,12 +50,16 @@ pub struct Fetcher {
     changed: BTreeSet<TopicIdPartition>,
     /// Delayed partitions, ordered by the time at which their delay ends.
     delayed: BTreeSet<(Timestamp, TopicIdPartition)>,
+    /// The number of times that any partition has advanced its fetch offset.
+    advances: u64,
 }
 
 #[derive(Debug)]
 struct FetchedPartition {
     follower: Follower,
     log_start: Offset,
+    /// The value of `Fetcher::advances` when this partition last advanced; 0 if it has not yet.
+    last_advance: u64,
 }
 
 impl Fetcher {
@@ -66,7 +70,7 @@ impl Fetcher {
         }
         let (follower, step) = Follower::new(leader_epoch, log);
         self.clear_delay(key);
-        self.partitions.insert(key, FetchedPartition { follower, log_start: log.start() });
+        self.partitions.insert(key, FetchedPartition { follower, log_start: log.start(), last_advance: 0 });
         self.changed.insert(key);
         step
     }
@@ -104,7 +108,10 @@ impl Fetcher {
             self.sent.clear();
             self.changed.clear();
             self.sent.extend(self.partitions.iter().filter_map(|(key, it)| Some((*key, it.request(now)?))));
-            let partitions: Vec<_> = self.sent.iter().map(|(key, request)| (*key, *request)).collect();
+            let mut partitions: Vec<_> = self.sent.iter().map(|(key, request)| (*key, *request)).collect();
+            // The leader fills its response in the order of the request. Put the partitions that received records most
+            // recently last, so that their backlog cannot starve the others (`PartitionStates`).
+            partitions.sort_by_cached_key(|(key, _)| self.partitions.get(key).map(|it| it.last_advance));
             return (!partitions.is_empty()).then(|| self.build(partitions, Vec::new()));
         }
         let (mut partitions, mut forgotten) = (Vec::new(), Vec::new());
@@ -195,7 +202,12 @@ impl Fetcher {
         self.clear_delay(key);
         let followed = self.partitions.get_mut(&key)?;
         followed.log_start = log_start;
+        let before = followed.follower.fetch_offset();
         let result = change(&mut followed.follower);
+        if followed.follower.fetch_offset() > before {
+            self.advances += 1;
+            followed.last_advance = self.advances;
+        }
         if let Some(at) = followed.follower.ready_at() {
             self.delayed.insert((at, key));
         }
