@@ -80,6 +80,8 @@ async fn send_ticks(quorum: &Quorum) {
                 tracing::error!(reply = ?other, "unexpected reply to a tick");
                 RETRY_DELAY
             }
+            // Only this tick has failed; the quorum is still running.
+            Err(SubmitError::Failed(_)) if quorum.status().failure.is_none() => RETRY_DELAY,
             Err(SubmitError::Failed(_) | SubmitError::ShutDown) => return,
             Err(SubmitError::NoMajority | SubmitError::NotController { .. } | SubmitError::TooLarge) => RETRY_DELAY,
         };

@@ -332,10 +332,13 @@ impl Driver {
         closed.await.map_err(|e| e.to_string())?
     }
 
-    /// Asks the voter with the most complete log to become the leader, and waits until another voter leads.
+    /// Asks the reachable voter with the most complete log to become the leader, and waits until another voter leads.
     async fn transfer_leadership(&mut self) {
         let contact = |node: NodeId| self.peers.follower(node).and_then(|contact| contact.matched);
-        let Some(successor) = self.peers.others().max_by_key(|node| contact(*node)) else { return };
+        // Among followers with equal logs, prefer the one that responded last: the others may be dead.
+        let mut candidates: Vec<NodeId> = self.peers.others().collect();
+        candidates.sort_by_cached_key(|node| self.peers.follower(*node).map(|state| (state.matched, state.at)));
+        let Some(mut successor) = candidates.pop() else { return };
         let term = self.raft.server_metrics().borrow().vote.leader_id.term;
         let caught_up = async {
             while contact(successor) < self.store.journal().last() {
@@ -345,10 +348,15 @@ impl Driver {
         let _ = task::timeout(Duration::from_millis(self.peers.election.request_timeout_ms), caught_up).await;
         // Stop sending heartbeats, because they would keep the other voters from voting.
         self.heartbeats.resign();
-        let timeout = self.peers.timeout_ms(successor);
-        if let Err(error) = self.peers.request(successor, &raft::Message::EndQuorumEpoch { term }, timeout).await {
-            tracing::warn!(%error, successor = successor.0, "the leadership transfer failed; an election follows");
-            return;
+        // If the successor does not respond, try the other followers that have the whole log.
+        candidates.retain(|node| contact(*node) >= self.store.journal().last());
+        let request = raft::Message::EndQuorumEpoch { term };
+        while let Err(error) = self.peers.request(successor, &request, self.peers.timeout_ms(successor)).await {
+            let Some(next) = candidates.pop() else {
+                tracing::warn!(%error, successor = successor.0, "the leadership transfer failed; an election follows");
+                return;
+            };
+            successor = next;
         }
         let mut metrics = self.raft.server_metrics();
         let me = raft::raft_id(self.config.node_id);

@@ -111,7 +111,8 @@ pub enum SubmitError {
     /// A single record, or records that must be written together, exceed the maximum batch size. Nothing was written.
     #[error("the records do not fit into one batch of the metadata log")]
     TooLarge,
-    /// The disk failed, or the voter panicked. The event may or may not have been committed.
+    /// The disk failed, or the voter panicked. The event may or may not have been committed. Also returned if the
+    /// event's records cannot be encoded; the quorum then keeps running, and [`Status::failure`] is not set.
     #[error("the metadata log failed: {0}")]
     Failed(Arc<str>),
     /// The quorum is shut down.

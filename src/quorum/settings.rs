@@ -73,6 +73,11 @@ impl ElectionConfig {
         self.election_timeout_ms.max(20)
     }
 
+    /// Maximum time for the voters to notice a silent leader, back off, and hold one round of votes.
+    pub(crate) fn longest_election_ms(&self) -> u64 {
+        self.leader_timeout_ms(u64::MAX) + self.spread_ms(u64::MAX) + self.longest_vote_ms()
+    }
+
     /// The leader lease: time after a leader's message in which a voter grants no vote.
     pub(crate) fn lease_ms(&self) -> u64 {
         (self.leader_timeout_ms(0) / 2).min(200)

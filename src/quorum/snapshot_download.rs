@@ -11,7 +11,8 @@ use crate::metadata_state_machine::{MetadataSnapshot, MetadataStateMachine};
 use crate::raft::Mark;
 use crate::snapshot::SUFFIX;
 
-/// A partly received snapshot. A file that a crash leaves behind is removed at the next startup.
+/// A partly received snapshot. Dropping it removes its file. A file that a crash leaves behind is removed at the next
+/// startup.
 pub(crate) struct SnapshotDownload {
     mark: Mark,
     path: PathBuf,
@@ -22,9 +23,10 @@ pub(crate) struct SnapshotDownload {
 impl SnapshotDownload {
     /// Starts an empty download in the directory of the metadata log.
     pub(crate) fn begin(dir: &Path, mark: Mark) -> io::Result<Self> {
-        let path = dir.join(mark.position.id().file_name().replace(SUFFIX, "-received.checkpoint.part"));
+        // Use a unique name, so that dropping an earlier download of the same snapshot does not remove this file.
+        let suffix = format!("-{}.checkpoint.part", host::random::below(u64::MAX));
+        let path = dir.join(mark.position.id().file_name().replace(SUFFIX, &suffix));
         let file = host::fs::File::open_append_rw(&path)?;
-        file.set_len(0)?;
         Ok(Self { mark, path, file: Arc::new(file), received: 0 })
     }
 
@@ -48,10 +50,9 @@ impl SnapshotDownload {
 
     /// Checks a complete snapshot, and moves it to `to`. Blocks on the disk.
     pub(crate) fn save_as(self, to: &Path) -> io::Result<()> {
-        let Self { mark, path, file, .. } = self;
-        file.sync_all()?;
-        MetadataSnapshot::read(&path, mark).map_err(io::Error::other)?;
-        host::fs::rename(&path, to)?;
+        self.file.sync_all()?;
+        MetadataSnapshot::read(&self.path, self.mark.clone()).map_err(io::Error::other)?;
+        host::fs::rename(&self.path, to)?;
         to.parent().map_or(Ok(()), host::fs::sync_dir)
     }
 
@@ -62,21 +63,26 @@ impl SnapshotDownload {
         state_machine: &Mutex<MetadataStateMachine>,
         before: impl FnOnce(&Path, &Mark) -> io::Result<()>,
     ) -> io::Result<MetadataSnapshot> {
-        let Self { mark, path, file, received } = self;
-        file.sync_all()?;
-        let snapshot = MetadataSnapshot::read(&path, mark).map_err(io::Error::other)?;
+        self.file.sync_all()?;
+        let snapshot = MetadataSnapshot::read(&self.path, self.mark.clone()).map_err(io::Error::other)?;
         let mut state_machine = state_machine.lock();
         let dir = state_machine.dir().to_owned();
         if snapshot.id() <= state_machine.mark().position.id() {
-            host::fs::remove_file(&path)?;
             return Ok(snapshot);
         }
         before(&dir, &snapshot.mark)?;
-        host::fs::rename(&path, dir.join(snapshot.id().file_name()))?;
+        host::fs::rename(&self.path, dir.join(snapshot.id().file_name()))?;
         host::fs::sync_dir(&dir)?;
         state_machine.snapshots.add(snapshot.id());
-        tracing::info!(snapshot = snapshot.id().file_name(), bytes = received, "received a metadata snapshot");
+        tracing::info!(snapshot = snapshot.id().file_name(), bytes = self.received, "received a metadata snapshot");
         Ok(snapshot)
+    }
+}
+
+impl Drop for SnapshotDownload {
+    fn drop(&mut self) {
+        // Ignore errors: a finished download has been renamed, and any other file is removed at the next startup.
+        let _ = host::fs::remove_file(&self.path);
     }
 }
 

@@ -182,6 +182,11 @@ impl Authorization {
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
 
+    /// Returns the client's authorized cluster operations as a bit field; 0 if it may not describe the cluster.
+    pub fn cluster_operations(&self) -> i32 {
+        if self.cluster(AclOperation::Describe) { self.operations(ResourceType::Cluster, CLUSTER) } else { 0 }
+    }
+
     fn decide(&self, operation: AclOperation, resource_type: ResourceType, name: &str, audit: Audit) -> bool {
         let Some(rights) = &self.0 else { return true };
         let acls = if rights.is_loaded { &rights.acls } else { &Acls::default() };

@@ -6,7 +6,6 @@ use model::ErrorCode;
 use requests::{BROKERS, CONTROLLERS};
 use wire::{Context, Handle, HandlerResponse};
 
-use super::metadata::cluster_operations;
 use crate::node::{FileSlice, Node};
 use crate::text::{text, text_or_null};
 
@@ -50,7 +49,7 @@ impl Handle<DescribeClusterRequest> for Node {
             .with_controller_id(BrokerId(self.any_alive_broker().0))
             .with_brokers(brokers.collect());
         if request.include_cluster_authorized_operations {
-            response.cluster_authorized_operations = cluster_operations(&self.authorization(context));
+            response.cluster_authorized_operations = self.authorization(context).cluster_operations();
         }
         response.into()
     }

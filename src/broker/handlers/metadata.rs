@@ -8,19 +8,13 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use metadata::{Image, Partition, Topic};
-use model::acl::{AclOperation, CLUSTER, ResourceType};
+use model::acl::{AclOperation, ResourceType};
 use model::{ErrorCode, NodeId, TopicId, TopicName};
-use requests::Authorization;
 use wire::{Context, Handle, HandlerResponse, MetadataNull};
 
 use crate::auto_topic_creation::auto_create;
 use crate::node::{FileSlice, Node};
 use crate::text::{ids, text, text_or_null, topic_name};
-
-/// Returns the client's authorized cluster operations as a bit field; 0 if it may not describe the cluster.
-pub fn cluster_operations(rights: &Authorization) -> i32 {
-    if rights.cluster(AclOperation::Describe) { rights.operations(ResourceType::Cluster, CLUSTER) } else { 0 }
-}
 
 impl Handle<MetadataRequest> for Node {
     async fn handle(
@@ -104,7 +98,7 @@ impl Handle<MetadataRequest> for Node {
             .with_controller_id(BrokerId(self.any_alive_broker().0))
             .with_topics(topics);
         if request.include_cluster_authorized_operations && context.may_request_cluster_operations() {
-            response.cluster_authorized_operations = cluster_operations(&rights);
+            response.cluster_authorized_operations = rights.cluster_operations();
         }
         response.into()
     }

@@ -3,6 +3,10 @@
 //!
 //! A heartbeat is an empty AppendEntries. Its commit index comes from openraft, which does not respond while the disk
 //! hangs. A leader with a hung disk therefore sends no heartbeats, and the other voters elect a leader that can write.
+//!
+//! A voter that receives heartbeats denies pre-votes, so a leader that reaches only a minority could block the election
+//! of its successor. Such a leader therefore alternates between sending heartbeats and pausing for the length of an
+//! election. The heartbeats never stop for good, because their responses show when the majority is back.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -43,10 +47,18 @@ impl Heartbeats {
             let Ok(vote) = leads.map(|seen| seen.vote) else { return };
             let mut beats: JoinSet<()> = JoinSet::new();
             let mut next = clock::monotonic();
+            let mut had_majority_at = next;
             while raft.server_metrics().borrow().vote == vote {
                 let Ok(committed) = raft.with_raft_state(|state| state.committed).await else { return };
                 while beats.try_join_next().is_some() {}
-                if !self.resigned.load(Ordering::Relaxed) && beats.len() < UNANSWERED * self.peers.voters.len() {
+                let now = clock::monotonic();
+                if self.peers.majority_within(now, self.peers.majority_ms()) {
+                    had_majority_at = now;
+                }
+                let period = self.peers.election.longest_election_ms();
+                let is_paused = now.ms_since(had_majority_at) % (2 * period) >= period;
+                let is_silent = is_paused || self.resigned.load(Ordering::Relaxed);
+                if !is_silent && beats.len() < UNANSWERED * self.peers.voters.len() {
                     let beat =
                         AppendEntriesRequest { vote, prev_log_id: None, entries: vec![], leader_commit: committed };
                     for target in self.peers.others() {

@@ -170,6 +170,10 @@ impl Server {
 
     async fn append(&self, request: AppendEntriesRequest<Types>) -> Result<Message, MessageError> {
         let _guard = self.note_leader_message(&request.vote);
+        // Discard a snapshot that an earlier leader did not finish sending.
+        if let Ok(mut incoming) = self.incoming.try_lock() {
+            drop(incoming.take_if(|one| one.vote < request.vote));
+        }
         if self.diverges(&request) {
             return Ok(match self.accept_leader(request.vote).await? {
                 Some(newer) => Message::AppendResponse(AppendEntriesResponse::HigherVote(newer)),

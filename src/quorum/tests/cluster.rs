@@ -268,6 +268,23 @@ async fn the_quorum_recovers_after_two_of_three_voters_restart() {
     assert_eq!(cluster.stop_and_compare().await.topics().count(), 3);
 }
 
+/// The follower returns before, during and after a pause in the leader's heartbeats.
+#[tokio::test(start_paused = true)]
+async fn the_quorum_recovers_when_one_of_two_dead_followers_returns() {
+    for seconds in [3, 6, 10] {
+        let mut cluster = Cluster::started().await;
+        let followers = other_than(cluster.leader().await.node());
+        task::sleep(Duration::from_secs(1)).await;
+        cluster.kill(followers[0]).await;
+        cluster.kill(followers[1]).await;
+        task::sleep(Duration::from_secs(seconds)).await;
+        cluster.start(followers[0]).await;
+        cluster.leader().await;
+        cluster.start(followers[1]).await;
+        cluster.stop_and_compare().await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_isolated_voter_does_not_depose_the_leader() {
     let cluster = Cluster::started().await;

@@ -2,6 +2,7 @@
 
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+use metadata::features::{KRAFT_VERSION, SUPPORTED};
 use metadata::{Feature, MetadataVersion};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -47,16 +48,6 @@ pub struct ChangeArgs {
     #[arg(long)]
     dry_run: bool,
 }
-
-/// The default feature levels, each with the first metadata version that uses it. `kraft.version` is omitted because it
-/// also depends on how the voters are configured.
-const RELEASES: &[(&str, i16, MetadataVersion)] = &[
-    ("group.version", 1, MetadataVersion(22)),
-    ("transaction.version", 2, MetadataVersion(24)),
-    (metadata::features::ELR_VERSION, 1, MetadataVersion(26)),
-    ("share.version", 1, MetadataVersion(28)),
-    ("streams.version", 1, MetadataVersion(29)),
-];
 
 /// The type of a change (`FeatureUpdate.UpgradeType`).
 #[derive(Clone, Copy, Debug)]
@@ -155,10 +146,10 @@ fn levels(args: &ChangeArgs) -> Result<Vec<(String, i16)>, ToolError> {
         levels.push((MetadataVersion::FEATURE.to_owned(), version.0));
     }
     if let Some(release) = args.release_version {
-        let level = |(name, level, since): &(&str, i16, MetadataVersion)| {
-            ((*name).to_owned(), if release >= *since { *level } else { 0 })
-        };
-        levels.extend(RELEASES.iter().map(level));
+        // Skip `kraft.version`, because it also depends on how the voters are configured.
+        for feature in SUPPORTED.iter().filter(|f| ![MetadataVersion::FEATURE, KRAFT_VERSION].contains(&f.name)) {
+            levels.push((feature.name.to_owned(), if release.0 >= feature.default_since { feature.max } else { 0 }));
+        }
     }
     for (name, level) in &args.feature {
         let invalid = |_| ToolError::Usage(format!("--feature {name}={level}: the level must be a number"));
@@ -207,8 +198,8 @@ mod tests {
         let args = ChangeArgs { metadata: None, feature: Vec::new(), release_version, dry_run: false };
         let levels = levels(&args).unwrap();
         let text: Vec<String> = levels.iter().map(|(name, level)| format!("{name}={level}")).collect();
-        let expected = "metadata.version=27 group.version=1 transaction.version=2 eligible.leader.replicas.version=1 \
-                        share.version=0 streams.version=0";
+        let expected = "metadata.version=27 eligible.leader.replicas.version=1 group.version=1 share.version=0 \
+                        streams.version=0 transaction.version=2";
         assert_eq!(text.join(" "), expected);
     }
 }

@@ -49,11 +49,14 @@ impl Handle<DescribeClusterRequest> for ControllerNode {
             Some(node)
         });
         let leader = self.status.borrow().leader.unwrap_or(NodeId::NONE);
-        DescribeClusterResponse::default()
+        let mut response = DescribeClusterResponse::default()
             .with_endpoint_type(CONTROLLERS)
             .with_cluster_id(text(self.cluster_id.0.clone()))
             .with_controller_id(BrokerId(leader.0))
-            .with_brokers(controllers.collect())
-            .into()
+            .with_brokers(controllers.collect());
+        if request.include_cluster_authorized_operations {
+            response.cluster_authorized_operations = self.authorization(context).cluster_operations();
+        }
+        response.into()
     }
 }
