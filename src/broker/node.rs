@@ -8,10 +8,11 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwap;
 use client::{ChannelBuilder, Pool};
 use config::NodeConfig;
-use controller_server::Controllers;
+use controller_server::{Controllers, is_forwardable};
 use host::task::Essential;
 use kafka_protocol::messages::ApiKey;
 use metadata::Image;
+use model::acl::AclOperation;
 use model::{
     BrokerEpoch, DirectoryId, ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicName, TopicPartition,
 };
@@ -28,6 +29,7 @@ use tls::SharedConfig;
 use wire::client::ClientRequest;
 use wire::{ApiRequestHandler, Context, Handle, ServeResult, Session, ThrottleTime};
 
+use crate::admission::LONG_REQUEST_ENTRIES;
 use crate::alter_log_dirs::AlterLogDirsManager;
 use crate::brokers::Brokers;
 use crate::client_quotas::QuotaManagers;
@@ -91,6 +93,8 @@ pub struct Node {
     /// Tasks whose failure stops the node.
     pub tasks: Essential,
     admission: Admission,
+    /// Separate permits for forwarded requests, which hold them for as long as they wait for a controller.
+    forwarding_admission: Admission,
     /// The delegation tokens.
     pub tokens: DelegationTokens,
     /// The keys that verify the signatures of OAUTHBEARER tokens.
@@ -127,16 +131,19 @@ impl ApiRequestHandler for Node {
         entries: usize,
         work: impl Future<Output = ServeResult<FileSlice>> + Send,
     ) -> ServeResult<FileSlice> {
-        self.admission.run(api, entries, work).await
+        let admission = if is_forwardable(api) { &self.forwarding_admission } else { &self.admission };
+        admission.run(api, entries, work).await
     }
 
     /// Follower fetches are urgent, because every acks=all write waits for them.
     fn is_urgent(&self, context: &Context, entries: usize) -> bool {
         // Larger requests would occupy a network thread for too long.
         const MAX_ENTRIES: usize = 10_000;
-        entries <= MAX_ENTRIES
+        // Small requests never wait, so they are spared the checks.
+        (LONG_REQUEST_ENTRIES..=MAX_ENTRIES).contains(&entries)
             && context.claims_follower_fetch()
             && *context.session().listener == *self.config().listeners.inter_broker
+            && self.may_replicate(context)
     }
 
     fn throttle_time(&self, context: &Context, size: usize) -> Option<ThrottleTime> {
@@ -190,6 +197,7 @@ impl Node {
             producer_ids: ProducerIds::default(),
             pending_assignments: Mutex::default(),
             admission: Admission::default(),
+            forwarding_admission: Admission::default(),
             epoch: AtomicI64::new(-1),
         })
     }
@@ -256,6 +264,12 @@ impl Node {
     /// Returns the permissions of the client that sent a request.
     pub fn authorization(&self, context: &Context) -> Authorization {
         Authorization::new(self.authorizer.as_ref(), &self.image.load().image, context)
+    }
+
+    /// Returns true if a client may fetch as a follower. Used to schedule a fetch; a denial is audited later, when the
+    /// fetch is handled.
+    pub fn may_replicate(&self, context: &Context) -> bool {
+        self.authorization(context).cluster_or_resource(AclOperation::ClusterAction)
     }
 
     /// Returns the published metadata.

@@ -27,6 +27,7 @@ use wire::client::ClientRequest;
 use wire::{Context, Handle, ServeResult, Session};
 
 use crate::controllers::Addresses;
+pub use apis::is_forwardable;
 pub use handlers::{APPLIED, METADATA_TOPIC};
 use observers::Observers;
 pub use service::ControllerService;

@@ -12,7 +12,7 @@ mod controller_registration;
 mod controllers;
 mod liveness;
 
-pub use crate::controller::{ControllerNode, ControllerService};
+pub use crate::controller::{ControllerNode, ControllerService, is_forwardable};
 pub use controller_registration::ControllerRegistration;
 pub use controllers::{Addresses, ControllerChannel, ControllerError, Controllers, MetadataFetcher, VoterTransport};
 pub use liveness::BrokerLivenessMonitor;

@@ -8,7 +8,7 @@
 //! 2. Send each [`Request`] as [`Event::Request`] with a [`Token`]. The response comes as [`Effect::Response`] with the
 //!    same token, at once or after later events.
 //! 3. Carry out [`Effect::WriteMarkers`]: write the markers with WriteTxnMarkers, one attempt for each partition, and
-//!    send the results back as [`Event::MarkersWritten`].
+//!    send the results back as [`Event::MarkersWritten`], even if the attempt failed: nothing is retried until then.
 //! 4. Carry out [`Effect::AllocateProducerIds`], and send the ids back as [`Event::ProducerIds`].
 //! 5. After each event, ask [`Transactions::next_deadline`] when the next [`Event::Tick`] is due.
 //! 6. Send [`Event::Expire`] periodically.
@@ -191,7 +191,10 @@ impl Machine for Transactions {
             Event::Expire => self.expire(state, &mut out),
         }
         let Decision { records, effects, .. } = out;
-        Outcome { records, effects, atomic: false, scope }
+        // A rejected append drops all effects of the event. If some of its records were written nevertheless, a
+        // transaction could be left prepared, with no attempt to write its markers.
+        let atomic = effects.iter().any(|effect| matches!(effect, Effect::WriteMarkers(_)));
+        Outcome { records, effects, atomic, scope }
     }
 
     fn on_append_rejected(&mut self, state: &State, at: EventContext, rejected: &[Record]) -> Vec<Effect> {

@@ -9,8 +9,6 @@ use crate::{Decision, Effect, MarkerRequest, MarkerResults, State, Transaction, 
 
 /// The backoff before retrying failed marker writes, in milliseconds.
 const BACKOFF_MS: i64 = 100;
-/// The time after which markers are written again if there was no result, in milliseconds.
-const LOST_MS: i64 = 60_000;
 
 /// The partitions that still need a marker, by transactional id. Only prepared transactions have an entry.
 #[derive(Debug, Default)]
@@ -41,7 +39,9 @@ impl Transactions {
             partitions: missing.clone(),
             version: transaction.version,
         }));
-        self.timers.set(id, out.now.plus_ms(LOST_MS));
+        // Wait for the results, however long they take. Before transaction version 2, consecutive transactions share a
+        // producer epoch, so the slower of two concurrent attempts could end the producer's next transaction.
+        self.timers.cancel(id);
     }
 
     /// Handles the results of an attempt to write markers. The transaction is complete once no marker is missing.

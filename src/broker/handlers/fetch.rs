@@ -23,9 +23,10 @@ const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 impl Handle<FetchRequest> for Node {
     async fn handle(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
         // Move large fetches off the network thread. The size is taken from the fetch session, because an incremental
-        // request lists only some of the partitions. Follower fetches are never moved: that could delay acks=all
-        // writes.
-        let is_long = replica_of(&request) < 0 && self.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
+        // request lists only some of the partitions. Fetches of authorized followers are never moved: that could delay
+        // acks=all writes.
+        let is_follower = replica_of(&request) >= 0 && self.may_replicate(context);
+        let is_long = !is_follower && self.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
             return self.fetch(context, request);
         }

@@ -158,7 +158,8 @@ impl World {
                 self.deliver(message);
             }
             7 if !self.network.is_empty() => {
-                self.network.swap_remove(which % self.network.len());
+                let message = self.network.swap_remove(which % self.network.len());
+                self.lose(message);
             }
             8 if !self.network.is_empty() => self.network.push(self.network[which % self.network.len()].clone()),
             9..=11 => self.resend(which % self.clients.len()),
@@ -257,6 +258,15 @@ impl World {
         client.commit = txn % 3 != 2;
         client.step = if partitions.is_empty() { Step::End(txn) } else { Step::Produce(txn) };
         self.transactions.push(Known { partitions, ..Known::default() });
+    }
+
+    /// Drops a message. A lost WriteTxnMarkers request times out, which its coordinator sees as empty results.
+    fn lose(&mut self, message: Message) {
+        if let Message::Markers(MarkerRequest { id, producer, .. }, epoch) = message
+            && epoch == self.coordinator_epoch
+        {
+            self.event(Event::MarkersWritten(MarkerResults { id, producer, results: BTreeMap::new() }));
+        }
     }
 
     fn deliver(&mut self, message: Message) {
