@@ -168,6 +168,7 @@ impl Running {
         let limits: SharedLimits = listeners::limits(&config, &metadata::Image::default()).await.shared();
         let bound = listeners::bind(&shared_config, limits.clone()).await?;
         let bound_controller = listeners::bind_controller(&shared_config, limits.clone()).await?;
+        let listener_tls = [bound.tls(), bound_controller.tls()].concat();
         let addresses = if config.is_broker { bound.addresses() } else { bound_controller.addresses() }.to_vec();
         let logs = Arc::new(directories::open(config.clone()).await?);
         let cluster_id = logs.cluster_id().clone();
@@ -231,6 +232,7 @@ impl Running {
             let controllers = Controllers::new(config.node_id, local, running.metadata.watch(), request_timeout);
             let channel = requests::inter_broker_channel(&shared_config).map_err(anyhow::Error::msg)?;
             let node = Node::new(cluster_id.0, shared_config, published, logs, controllers, channel, tasks);
+            node.listener_tls.get_or_init(|| listener_tls);
             let images = running.metadata.watch().0;
             let broker = tokio::select! {
                 biased;

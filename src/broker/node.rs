@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use arc_swap::ArcSwap;
 use client::{ChannelBuilder, Pool};
@@ -21,11 +21,11 @@ use replication::fetch_sessions::FetchSessions;
 use replication::follower::Backoff;
 pub use requests::FileSlice;
 use requests::own_requests::{handle_own, own_session};
-use requests::{Admission, Authorization, DelegationTokens, JsonWebKeys, authorizer};
+use requests::{Admission, Authorization, DelegationTokens, JsonWebKeys, LoginSettings, authorizer};
 use security::Authorizer;
 use storage::log::{ReadError, StorageError};
 use storage::manager::LogManager;
-use tls::SharedConfig;
+use tls::{ServerTls, SharedConfig};
 use wire::client::ClientRequest;
 use wire::{ApiRequestHandler, Context, Handle, ServeResult, Session, ThrottleTime};
 
@@ -95,6 +95,10 @@ pub struct Node {
     admission: Admission,
     /// Separate permits for forwarded requests, which hold them for as long as they wait for a controller.
     forwarding_admission: Admission,
+    /// The TLS configurations of this node's listeners; set at startup.
+    pub listener_tls: OnceLock<Vec<ServerTls>>,
+    /// The parsed login settings of the broker's listeners.
+    pub logins: LoginSettings,
     /// The delegation tokens.
     pub tokens: DelegationTokens,
     /// The keys that verify the signatures of OAUTHBEARER tokens.
@@ -171,6 +175,8 @@ impl Node {
             own_session: own_session(&config.listeners, &config.listeners.inter_broker),
             transactions: TransactionCoordinators::new(&config, me.clone()),
             throttles: Throttles::new(&config),
+            listener_tls: OnceLock::new(),
+            logins: LoginSettings::default(),
             tokens: DelegationTokens::new(&config),
             json_web_keys: JsonWebKeys::default(),
             // The authorizer's settings were validated at startup. If they are invalid anyway, fall back to an

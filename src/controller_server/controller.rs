@@ -20,7 +20,7 @@ use model::{ClusterId, NodeId};
 use parking_lot::Mutex;
 use quorum::{AppliedImage, Quorum, Status, SubmitError};
 use requests::own_requests::{handle_own, own_session};
-use requests::{Admission, Authorization, DelegationTokens, FileSlice, JsonWebKeys, authorizer};
+use requests::{Admission, Authorization, DelegationTokens, FileSlice, JsonWebKeys, LoginSettings, authorizer};
 use security::Authorizer;
 use tokio::sync::watch;
 use wire::client::ClientRequest;
@@ -47,6 +47,7 @@ pub struct ControllerNode {
     admission: Admission,
     /// `None` if no authorizer is configured: every request is allowed.
     authorizer: Option<Arc<Authorizer>>,
+    logins: LoginSettings,
     tokens: DelegationTokens,
     json_web_keys: JsonWebKeys,
     /// The session used for requests from this node's own broker.
@@ -71,6 +72,7 @@ impl ControllerNode {
             status,
             // The authorizer config was validated at startup. If creating the authorizer still fails, deny everything.
             authorizer: authorizer(&config).unwrap_or_else(|_| Some(Arc::default())),
+            logins: LoginSettings::default(),
             tokens: DelegationTokens::new(&config),
             json_web_keys: JsonWebKeys::default(),
             config,

@@ -35,6 +35,7 @@ pub struct ListenerSpec {
 pub struct BoundListeners {
     acceptors: Vec<Acceptor>,
     addresses: Vec<SocketAddr>,
+    tls: Vec<ServerTls>,
     limits: SharedLimits,
 }
 
@@ -60,7 +61,13 @@ impl BoundListeners {
             addresses.push(acceptor.local_addr().map_err(named)?);
             acceptors.push(acceptor);
         }
-        Ok(Self { acceptors, addresses, limits })
+        let tls = specs.iter().filter_map(|spec| spec.tls.clone()).collect();
+        Ok(Self { acceptors, addresses, tls, limits })
+    }
+
+    /// Returns the TLS configurations of the listeners that have one.
+    pub fn tls(&self) -> &[ServerTls] {
+        &self.tls
     }
 
     /// Returns the bound addresses, in the order of the specs.

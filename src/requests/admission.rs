@@ -56,6 +56,9 @@ fn is_long(api: ApiKey, entries: usize) -> bool {
         | ApiKey::DescribeProducers
         | ApiKey::DescribeTopicPartitions
         | ApiKey::DescribeTransactions
+        // A change of broker configs may read key stores.
+        | ApiKey::AlterConfigs
+        | ApiKey::IncrementalAlterConfigs
         // ListTransactions may compile a regular expression.
         | ApiKey::ListTransactions
         // ListOffsets may decompress batches to search them for a timestamp.

@@ -82,7 +82,7 @@ wire::apis!(Authenticator {
 });
 
 impl Authenticator {
-    pub(crate) fn new(listener: SaslListener, store: Arc<dyn CredentialStore>) -> Self {
+    pub(crate) fn new(listener: Arc<SaslListener>, store: Arc<dyn CredentialStore>) -> Self {
         let state = Mutex::new(State { step: Step::Handshake, authenticated: None });
         Self { verifier: ClientVerifier { listener, store }, state }
     }

@@ -12,7 +12,7 @@ use wire::{Api, Chunk, Context, Header, InvalidRequest, Session};
 
 use crate::authentication::Authenticator;
 use crate::principal::principal_of_certificate;
-use crate::{CredentialStore, FileSlice, SaslListener};
+use crate::{CredentialStore, FileSlice, LoginSettings};
 
 /// State of one connection.
 pub struct Connection {
@@ -30,13 +30,18 @@ pub struct Connection {
 
 impl Connection {
     /// Creates the state of a new connection. `store` is called only on SASL listeners.
-    pub fn new(peer: PeerInfo, config: &NodeConfig, store: impl FnOnce() -> Arc<dyn CredentialStore>) -> Self {
+    pub fn new(
+        peer: PeerInfo,
+        config: &Arc<NodeConfig>,
+        logins: &LoginSettings,
+        store: impl FnOnce() -> Arc<dyn CredentialStore>,
+    ) -> Self {
         let protocol = config.listeners.protocol(&peer.listener);
         let mut session = Session::new(peer.peer.ip(), peer.listener.clone(), protocol);
         session.port = peer.peer.port();
         let mut is_rejected = false;
         if let (SecurityProtocol::Ssl, Some(certificate)) = (protocol, &peer.certificate) {
-            match principal_of_certificate(config, &peer.listener, certificate) {
+            match principal_of_certificate(&logins.mapper(config, &peer.listener), certificate) {
                 Ok(name) => session.principal.name = name,
                 Err(reason) => {
                     info!(peer = %peer.peer, reason, "authentication failed");
@@ -44,13 +49,8 @@ impl Connection {
                 }
             }
         }
-        let authenticator = protocol.has_sasl().then(|| {
-            // The configuration was validated at startup, but may have changed since. If it is invalid now, fall back
-            // to empty SASL settings, with which no client can authenticate.
-            let listener = SaslListener::new(config, &peer.listener);
-            let listener = listener.inspect_err(|reason| error!(reason, "clients cannot authenticate"));
-            Box::new(Authenticator::new(listener.unwrap_or_default(), store()))
-        });
+        let sasl = protocol.has_sasl().then(|| logins.sasl(config, &peer.listener));
+        let authenticator = sasl.map(|sasl| Box::new(Authenticator::new(sasl, store())));
         Self { session: Arc::new(session), peer, request_times: None, authenticator, is_rejected }
     }
 
@@ -176,8 +176,9 @@ mod tests {
     fn a_request_keeps_the_principal_with_which_it_arrived() {
         let peer = ([127, 0, 0, 1], 1).into();
         let peer = PeerInfo { listener: "PLAINTEXT".into(), peer, local: peer, certificate: None, number: 1 };
-        let config = NodeConfig::from_settings(preset::single_node()).unwrap();
-        let mut connection = Connection::new(peer, &config, || unreachable!("only SASL should need the store"));
+        let config = Arc::new(NodeConfig::from_settings(preset::single_node()).unwrap());
+        let logins = LoginSettings::default();
+        let mut connection = Connection::new(peer, &config, &logins, || unreachable!("only SASL needs the store"));
         let api = Api { key: ApiKey::ApiVersions, min: 0, max: 4, shape: &wire::request_shapes::ApiVersions };
         // The frame is an ApiVersions v0 request.
         let request = |connection: &Connection| {

@@ -26,7 +26,7 @@ pub trait CredentialStore: Send + Sync {
 
 /// Verifies the clients of a listener.
 pub(crate) struct ClientVerifier {
-    pub(crate) listener: SaslListener,
+    pub(crate) listener: Arc<SaslListener>,
     pub(crate) store: Arc<dyn CredentialStore>,
 }
 
@@ -108,7 +108,7 @@ impl Credentials for ClientVerifier {
         let metadata = self.store.metadata();
         let token = metadata.delegation_tokens.get(token_id)?;
         let expires = token.expiration_timestamp.min(token.max_timestamp);
-        let credential = self.store.delegation_tokens().credential(mechanism, token);
+        let credential = self.store.delegation_tokens().credential(&metadata, mechanism, token_id);
         let user = AuthenticatedUser {
             name: KafkaPrincipal::parse(&token.owner).name,
             expires_at_ms: Some(expires.0),

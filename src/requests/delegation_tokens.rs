@@ -8,7 +8,6 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use config::{NodeConfig, Value};
 use metadata::Image;
-use metadata::records::DelegationTokenRecord;
 use model::{KafkaPrincipal, SecurityProtocol};
 use parking_lot::Mutex;
 use security::delegation_token_hmac;
@@ -47,19 +46,19 @@ impl DelegationTokens {
 
     /// Returns the HMAC of a token; empty if delegation tokens are disabled.
     pub fn hmac(&self, token_id: &str) -> Bytes {
-        self.with(token_id, |derived| derived.hmac.clone()).unwrap_or_default()
+        self.secret.as_ref().map(|secret| delegation_token_hmac(secret, token_id)).unwrap_or_default()
     }
 
     /// Returns the id of the token with this HMAC.
     pub fn find(&self, image: &Image, hmac: &[u8]) -> Option<String> {
-        self.forget_removed(image);
         // The HMAC is a password, so it is compared in constant time.
-        image.delegation_tokens.keys().find(|id| self.hmac(id).ct_eq(hmac).into()).cloned()
+        let is_match = |derived: &mut Derived| bool::from(derived.hmac.ct_eq(hmac));
+        image.delegation_tokens.keys().find(|id| self.with(image, id, is_match) == Some(true)).cloned()
     }
 
     /// Returns the SCRAM credential of a token; `None` if delegation tokens are disabled.
-    pub fn credential(&self, mechanism: ScramMechanism, token: &DelegationTokenRecord) -> Option<ScramCredential> {
-        self.with(&token.token_id, |derived| {
+    pub fn credential(&self, image: &Image, mechanism: ScramMechanism, token_id: &str) -> Option<ScramCredential> {
+        self.with(image, token_id, |derived| {
             let Derived { hmac, credentials } = derived;
             let credential = credentials.entry(mechanism).or_insert_with(|| {
                 let salt = Bytes::copy_from_slice(&host::random::bytes::<SALT>());
@@ -70,18 +69,15 @@ impl DelegationTokens {
         })
     }
 
-    fn with<T>(&self, token_id: &str, work: impl FnOnce(&mut Derived) -> T) -> Option<T> {
+    /// Calls `work` with the secrets of a token. Drops those of removed tokens once the cache outgrows the metadata.
+    fn with<T>(&self, image: &Image, token_id: &str, work: impl FnOnce(&mut Derived) -> T) -> Option<T> {
         let secret = self.secret.as_ref()?;
-        let mut derived = self.derived.lock();
-        let new = || Derived { hmac: delegation_token_hmac(secret, token_id), credentials: BTreeMap::new() };
-        Some(work(derived.entry(token_id.to_owned()).or_insert_with(new)))
-    }
-
-    fn forget_removed(&self, image: &Image) {
         let mut derived = self.derived.lock();
         if derived.len() > image.delegation_tokens.size() {
             derived.retain(|id, _| image.delegation_tokens.contains_key(id));
         }
+        let new = || Derived { hmac: delegation_token_hmac(secret, token_id), credentials: BTreeMap::new() };
+        Some(work(derived.entry(token_id.to_owned()).or_insert_with(new)))
     }
 }
 
@@ -122,5 +118,14 @@ mod tests {
         let tokens = enabled();
         assert_eq!(tokens.hmac("id"), delegation_token_hmac("secret", "id"));
         assert!(tokens.derived.lock().is_empty());
+    }
+
+    #[test]
+    fn a_login_drops_the_secrets_of_removed_tokens() {
+        let tokens = enabled();
+        for id in ["removed", "next"] {
+            assert!(tokens.credential(&Image::default(), ScramMechanism::Sha256, id).is_some());
+        }
+        assert!(!tokens.derived.lock().contains_key("removed"));
     }
 }

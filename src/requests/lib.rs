@@ -4,6 +4,7 @@
 //! - [`Admission`] limits expensive requests.
 //! - [`Authorization`] checks the permissions of a request's client.
 //! - [`authentication`] runs the SASL exchange with clients; [`SaslListener`] holds its configuration.
+//! - [`LoginSettings`] caches the parsed SASL settings and principal mapping rules of each listener.
 //! - [`JsonWebKeys`] caches the keys that verify OAUTHBEARER tokens.
 //! - [`inter_broker_channel`] and [`controller_channel`] configure connections to other nodes; [`UserListener`]
 //!   configures the connections of console users.
@@ -25,6 +26,7 @@ mod environment;
 mod file_slice;
 mod json_web_keys;
 pub mod list_response;
+mod login_settings;
 pub mod own_requests;
 mod principal;
 mod sasl_listener;
@@ -43,6 +45,7 @@ pub use environment::ProcessEnvironment;
 pub use file_slice::FileSlice;
 pub use json_web_keys::JsonWebKeys;
 pub use list_response::ListResponse;
+pub use login_settings::LoginSettings;
 pub use principal::principal_mapper;
 pub use sasl_listener::SaslListener;
 pub use scram_credentials::describe_user_scram_credentials;

@@ -5,12 +5,11 @@ use security::SslPrincipalMapper;
 
 /// Returns the principal name of the client with this certificate.
 pub(crate) fn principal_of_certificate(
-    config: &NodeConfig,
-    listener: &str,
+    mapper: &Result<SslPrincipalMapper, String>,
     certificate: &[u8],
 ) -> Result<String, String> {
     let name = tls::distinguished_name(certificate).ok_or("the certificate's subject is malformed")?;
-    principal_mapper(config, listener)?.name(&name).ok_or_else(|| format!("No rules apply to {name}"))
+    mapper.as_ref().map_err(String::clone)?.name(&name).ok_or_else(|| format!("No rules apply to {name}"))
 }
 
 /// Reads `ssl.principal.mapping.rules` of a listener.

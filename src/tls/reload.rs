@@ -11,7 +11,7 @@ use host::fs::FileStamp;
 use rustls::pki_types::CertificateDer;
 
 use crate::settings::Settings;
-use crate::{TlsError, distinguished_name, subject_alternative_names};
+use crate::{TlsError, distinguished_name, stores, subject_alternative_names};
 
 /// The node's current configuration, swapped at each dynamic change.
 pub type SharedConfig = Arc<ArcSwap<NodeConfig>>;
@@ -45,13 +45,17 @@ struct Version<T> {
     loaded: Loaded<T>,
     config: Arc<NodeConfig>,
     files: [Option<FileStamp>; 2],
+    /// True if a file could not be read. The cause, such as wrong permissions, can go away while the stamp stays the
+    /// same.
+    needs_retry: bool,
 }
 
 impl<T: Send + Sync + 'static> Reloading<T> {
     pub(crate) fn new(config: &SharedConfig, listener: &str, read: Read<T>) -> Result<Arc<Self>, TlsError> {
         let now = config.load_full();
         let settings = Settings { config: &now, listener };
-        let version = Version { files: stamps(&settings), loaded: read(&settings)?, config: now.clone() };
+        let files = stamps(&settings);
+        let version = Version { files, loaded: read(&settings)?, config: now.clone(), needs_retry: false };
         Ok(Arc::new(Self {
             config: config.clone(),
             listener: listener.to_owned(),
@@ -75,18 +79,36 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         self.current.load().loaded.tls.clone()
     }
 
+    /// Checks that a reload with `proposed` would succeed, if it changes the listener's `ssl.*` settings.
+    pub(crate) fn validate(&self, proposed: &NodeConfig) -> Result<(), TlsError> {
+        let settings = Settings { config: proposed, listener: &self.listener };
+        if !settings.differ_from(&self.config.load_full()) {
+            return Ok(());
+        }
+        // Apply earlier changes first: there may have been no handshake since.
+        self.reload_if_changed();
+        // A listener without client certificates ignores its trust store, but connections to other nodes need it.
+        stores::trusted(&settings)?;
+        self.read_compatible(&settings, &self.current.load_full().loaded).map(drop)
+    }
+
+    fn read_compatible(&self, settings: &Settings<'_>, before: &Loaded<T>) -> Result<Loaded<T>, TlsError> {
+        let loaded = (self.read)(settings)?;
+        is_compatible(settings, before, &loaded).map_err(|reason| settings.invalid(reason))?;
+        Ok(loaded)
+    }
+
     fn reload_if_changed(&self) {
         let (before, config) = (self.current.load_full(), self.config.load_full());
         let settings = Settings { config: &config, listener: &self.listener };
         let files = stamps(&settings);
-        if files == before.files && Arc::ptr_eq(&config, &before.config) {
+        let is_unchanged = files == before.files && Arc::ptr_eq(&config, &before.config);
+        if is_unchanged && !before.needs_retry {
             return;
         }
         let listener = &self.listener;
-        let read = (self.read)(&settings).and_then(|loaded| match is_compatible(&settings, &before.loaded, &loaded) {
-            Ok(()) => Ok(loaded),
-            Err(reason) => Err(settings.invalid(reason)),
-        });
+        let read = self.read_compatible(&settings, &before.loaded);
+        let needs_retry = matches!(read, Err(TlsError::File { .. }));
         let loaded = match read {
             Ok(loaded) => {
                 if loaded.certificate != before.loaded.certificate {
@@ -94,12 +116,14 @@ impl<T: Send + Sync + 'static> Reloading<T> {
                 }
                 loaded
             }
+            // The first attempt has already logged the failure.
+            Err(_) if is_unchanged && needs_retry => return,
             Err(error) => {
                 tracing::warn!(listener, %error, "the new TLS configuration is invalid; the previous one stays in effect");
                 Loaded { tls: before.loaded.tls.clone(), certificate: before.loaded.certificate.clone() }
             }
         };
-        self.current.store(Arc::new(Version { loaded, config: config.clone(), files }));
+        self.current.store(Arc::new(Version { loaded, config: config.clone(), files, needs_retry }));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use config::Value;
+use config::{NodeConfig, Value};
 use host::net::Stream;
 use rustls::{ServerConfig, ServerConnection};
 
@@ -22,6 +22,15 @@ impl ServerTls {
     /// An `ssl.*` setting is missing or invalid, or the key store or trust store cannot be read.
     pub fn new(config: &SharedConfig, listener: &str) -> Result<Self, TlsError> {
         Reloading::new(config, listener, read).map(Self)
+    }
+
+    /// Validates a dynamic configuration change without applying it (`SslFactory.validateReconfiguration`). Blocks on
+    /// the disk if an `ssl.*` setting of the listener changes.
+    ///
+    /// # Errors
+    /// As for [`Self::new`], or the new certificate lacks the names of the one in use.
+    pub fn validate(&self, proposed: &NodeConfig) -> Result<(), TlsError> {
+        self.0.validate(proposed)
     }
 
     /// Performs the handshake with a client. Has no timeout.

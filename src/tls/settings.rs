@@ -29,6 +29,14 @@ impl Settings<'_> {
         self.config.listener_value(self.listener, key).and_then(Value::as_list).unwrap_or_default()
     }
 
+    /// Returns true if the listener has different `ssl.*` settings in `other`.
+    pub(crate) fn differ_from(&self, other: &NodeConfig) -> bool {
+        let prefix = format!("listener.name.{}.ssl.", self.listener.to_lowercase());
+        let (own, other) = (self.config.settings(), other.settings());
+        let mut keys = own.keys().chain(other.keys());
+        keys.any(|key| (key.starts_with("ssl.") || key.starts_with(&prefix)) && own.get(key) != other.get(key))
+    }
+
     /// Returns an error that names the listener.
     pub(crate) fn invalid(&self, reason: impl Into<String>) -> TlsError {
         TlsError::Settings(format!("listener {}: {}", self.listener, reason.into()))

@@ -2,7 +2,7 @@
 //! be done locally, and forwards the resources that pass to the controller (`ConfigAdminManager`). Dynamic
 //! configurations are in effect when the response is sent.
 
-use config::Settings;
+use config::{NodeConfig, Settings};
 use controller::{ConfigChange, altered_configs};
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource as WholeConfigsResource;
 use kafka_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
@@ -15,8 +15,9 @@ use kafka_protocol::protocol::StrBytes;
 use metadata::{ConfigResource, ResourceType};
 use model::ErrorCode;
 use model::acl::AclOperation;
-use requests::ProcessEnvironment;
 use requests::describe_configs::{ConfigError, settings};
+use requests::{ProcessEnvironment, SaslListener};
+use tracing::warn;
 use wire::{Context, Handle, HandlerResponse};
 
 use crate::node::{FileSlice, Node};
@@ -140,8 +141,31 @@ impl Node {
         if let Some(error) = config::resolve_dynamic(&node, &mut configs, &ProcessEnvironment).first() {
             return Some(ConfigError::invalid(error.plain()));
         }
-        let error = config::validate_broker_configs(&node, &configs, per_broker).err()?;
-        Some(ConfigError(error.code, Some(error.message)))
+        if let Err(error) = config::validate_broker_configs(&node, &configs, per_broker) {
+            return Some(ConfigError(error.code, Some(error.message)));
+        }
+        // Security configs cannot be set cluster-wide.
+        if !per_broker {
+            return None;
+        }
+        let (proposed, _) = node.with_dynamic(&node.layers().cluster, &configs).ok()?;
+        self.check_listener_security(&node, &proposed).err().map(ConfigError::invalid)
+    }
+
+    /// Rejects new TLS and SASL settings that a listener could not use. May block on the disk.
+    fn check_listener_security(&self, current: &NodeConfig, proposed: &NodeConfig) -> Result<(), String> {
+        for tls in self.listener_tls.get().into_iter().flatten() {
+            tls.validate(proposed).map_err(|error| format!("The new TLS configuration is invalid: {error}"))?;
+        }
+        for listener in current.listeners.broker().filter(|listener| listener.protocol.has_sasl()) {
+            let name = &listener.name;
+            if let (Ok(_), Err(reason)) = (SaslListener::new(current, name), SaslListener::new(proposed, name)) {
+                // Do not send the reason to the client: it may quote a sensitive config.
+                warn!(reason, "rejected a dynamic SASL configuration");
+                return Err(format!("The new SASL configuration of listener {name} is invalid; see the broker's log"));
+            }
+        }
+        Ok(())
     }
 
     fn check_resource(&self, kind: ResourceType, name: &str) -> Option<ConfigError> {

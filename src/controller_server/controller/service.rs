@@ -20,7 +20,7 @@ impl net::Service for ControllerService {
     type Connection = Connection;
 
     fn connected(&self, peer: PeerInfo) -> Connection {
-        Connection::new(peer, &self.0.config, || self.0.clone())
+        Connection::new(peer, &self.0.config, &self.0.logins, || self.0.clone())
     }
 
     fn request_max_bytes(&self, connection: &Connection) -> Option<i32> {

@@ -1,0 +1,72 @@
+//! The parsed login settings of a node's listeners, shared by their connections.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use config::NodeConfig;
+use parking_lot::Mutex;
+use security::SslPrincipalMapper;
+use tracing::error;
+
+use crate::{SaslListener, principal_mapper};
+
+/// Parses the login settings of a listener for its first connection, and again after each configuration change.
+#[derive(Default)]
+pub struct LoginSettings {
+    sasl: ByListener<SaslListener>,
+    mappers: ByListener<Result<SslPrincipalMapper, String>>,
+}
+
+/// A value for each listener name, with the configuration from which it was parsed.
+type ByListener<T> = Mutex<BTreeMap<String, (Arc<NodeConfig>, Arc<T>)>>;
+
+impl LoginSettings {
+    /// Returns the SASL settings of a listener.
+    pub(crate) fn sasl(&self, config: &Arc<NodeConfig>, listener: &str) -> Arc<SaslListener> {
+        cached(&self.sasl, config, listener, || {
+            // The configuration was validated at startup, but may have changed since. If it is invalid now, fall back
+            // to empty SASL settings, with which no client can authenticate.
+            let sasl = SaslListener::new(config, listener);
+            sasl.inspect_err(|reason| error!(reason, "clients cannot authenticate")).unwrap_or_default()
+        })
+    }
+
+    /// Returns `ssl.principal.mapping.rules` of a listener, or the reason why they are invalid.
+    pub(crate) fn mapper(&self, config: &Arc<NodeConfig>, listener: &str) -> Arc<Result<SslPrincipalMapper, String>> {
+        cached(&self.mappers, config, listener, || principal_mapper(config, listener))
+    }
+}
+
+fn cached<T>(cache: &ByListener<T>, config: &Arc<NodeConfig>, listener: &str, parse: impl FnOnce() -> T) -> Arc<T> {
+    let mut cache = cache.lock();
+    if let Some((_, value)) = cache.get(listener).filter(|(source, _)| Arc::ptr_eq(source, config)) {
+        return value.clone();
+    }
+    let value = Arc::new(parse());
+    cache.insert(listener.to_owned(), (config.clone(), value.clone()));
+    value
+}
+
+#[cfg(test)]
+mod tests {
+    use config::preset;
+
+    use super::*;
+
+    fn with_password(password: &str) -> Arc<NodeConfig> {
+        let mut settings = preset::single_node();
+        settings.insert("sasl.enabled.mechanisms".into(), "PLAIN".into());
+        let jaas = format!("x.PlainLoginModule required user_bob=\"{password}\";");
+        settings.insert("listener.name.plaintext.plain.sasl.jaas.config".into(), jaas);
+        Arc::new(NodeConfig::from_settings(settings).unwrap())
+    }
+
+    #[test]
+    fn connections_share_a_listeners_settings_until_the_configuration_changes() {
+        let (logins, config) = (LoginSettings::default(), with_password("old"));
+        assert!(Arc::ptr_eq(&logins.sasl(&config, "PLAINTEXT"), &logins.sasl(&config, "PLAINTEXT")));
+        assert!(Arc::ptr_eq(&logins.mapper(&config, "PLAINTEXT"), &logins.mapper(&config, "PLAINTEXT")));
+        assert_eq!(logins.sasl(&config, "CONTROLLER").password("bob"), None);
+        assert_eq!(logins.sasl(&with_password("new"), "PLAINTEXT").password("bob").as_deref(), Some("new"));
+    }
+}
