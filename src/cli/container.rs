@@ -3,13 +3,13 @@
 
 use std::path::Path;
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use broker::FormatOptions;
 use model::NodeId;
 use quorum::FormatError;
 
 use crate::args::Container;
-use crate::{Failure, jaas_file, serve};
+use crate::{Failure, serve};
 
 /// The cluster id that `apache/kafka` uses if CLUSTER_ID is not set.
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
@@ -29,22 +29,19 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     };
     let [temporary, volume] = LOG_DIRS;
     let log_dir = if host::fs::exists(temporary) { temporary } else { volume };
-    let invalid = |error: config::ConfigError| Failure::InvalidUsage(anyhow!(error.plain()));
     // Skip variables that are not UTF-8: they cannot be settings.
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let settings = config::container_settings(variables, &config::decode_properties(&mounted), log_dir);
-    let mut settings = settings.map_err(invalid)?;
+    let mut settings = config::container_settings(variables, &config::decode_properties(&mounted), log_dir)?;
     add_key_stores(&mut settings).map_err(Failure::InvalidUsage)?;
     for text in overrides {
-        settings.extend([config::parse_override(text).map_err(invalid)?]);
+        settings.extend([config::parse_override(text)?]);
     }
     if args.print {
         print(&settings);
         return Ok(());
     }
-    jaas_file::apply(&mut settings).map_err(Failure::InvalidUsage)?;
-    let config = serve::resolve(settings).map_err(invalid)?;
+    let config = serve::resolve(settings)?;
     let cluster_id = std::env::var("CLUSTER_ID").ok().filter(|id| !id.is_empty());
     let cluster_id = cluster_id.as_deref().unwrap_or(CLUSTER_ID);
     match broker::format(&config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {

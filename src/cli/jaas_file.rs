@@ -25,8 +25,11 @@ pub fn apply(settings: &mut Settings) -> anyhow::Result<()> {
 fn add(settings: &mut Settings, text: &str) -> Result<(), jaas::JaasError> {
     let sections = jaas::parse_file(text)?;
     let listeners = settings.get("listeners").cloned().unwrap_or_default();
-    for listener in listeners.split(',').filter_map(|listener| listener.trim().split_once("://")) {
-        let listener = listener.0.to_lowercase();
+    let bound = listeners.split(',').filter_map(|listener| listener.split_once("://")).map(|(name, _)| name);
+    // A broker logs in to the controller listener, which need not be among its own listeners.
+    let controllers = settings.get("controller.listener.names").cloned().unwrap_or_default();
+    for listener in bound.chain(controllers.split_terminator(',')) {
+        let listener = listener.trim().to_lowercase();
         // Use the listener's own section, or fall back to `KafkaServer`.
         let own = sections.get(&format!("{listener}.KafkaServer"));
         let modules: &[LoginModule] = own.or_else(|| sections.get("KafkaServer")).map_or(&[], Vec::as_slice);

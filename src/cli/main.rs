@@ -37,6 +37,12 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
+impl From<config::ConfigError> for Failure {
+    fn from(error: config::ConfigError) -> Self {
+        Self::InvalidUsage(anyhow::anyhow!(error.plain()))
+    }
+}
+
 fn main() -> ExitCode {
     tools::complete(Args::command);
     let args = Args::try_parse().unwrap_or_else(|error| {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use config::{ConfigError, Hint, NodeConfig, Settings, preset};
+use config::{Hint, NodeConfig, Settings, preset};
 use console::Console;
 use host::signals::Stop;
 use tools::ProcessEnvironment;
@@ -90,33 +90,27 @@ async fn start(config: NodeConfig) -> anyhow::Result<broker::Running> {
 
 /// Reads the configuration from `file`, or uses the single-node defaults if there is none, and applies `overrides`.
 pub fn read(file: Option<&Path>, overrides: &[String]) -> Result<NodeConfig, Failure> {
-    let read = match file {
-        None => {
-            let mut settings: Settings = preset::single_node();
-            for text in overrides {
-                let (key, value) = config::parse_override(text)
-                    .map_err(|error| Failure::InvalidUsage(anyhow!(error.plain().to_string())))?;
-                settings.insert(key, value);
-            }
-            NodeConfig::from_settings(settings)
-        }
+    let mut settings = match file {
+        None => preset::single_node(),
         Some(file) => {
             let bytes = host::fs::read(file)
                 .with_context(|| format!("{} cannot be read", file.display()))
                 .map_err(Failure::InvalidUsage)?;
-            let mut settings = NodeConfig::settings_of(&config::decode_properties(&bytes), overrides)
-                .map_err(|error| Failure::InvalidUsage(anyhow!(error.plain().to_string())))?;
-            jaas_file::apply(&mut settings).map_err(Failure::InvalidUsage)?;
-            resolve(settings)
+            NodeConfig::settings_of(&config::decode_properties(&bytes), &[])?
         }
     };
-    read.map_err(|error| Failure::InvalidUsage(anyhow!(error.plain().to_string())))
+    for text in overrides {
+        settings.extend([config::parse_override(text)?]);
+    }
+    resolve(settings)
 }
 
-/// Builds the configuration from `settings`, with variables such as `${env:NAME}` replaced.
-pub fn resolve(mut settings: Settings) -> Result<NodeConfig, ConfigError> {
+/// Builds the configuration from `settings` and the JAAS file, with variables such as `${env:NAME}` replaced.
+pub fn resolve(mut settings: Settings) -> Result<NodeConfig, Failure> {
+    // Replace the variables first: the JAAS file is matched to the listener names, which may come from a variable.
     config::resolve_providers(&mut settings, &ProcessEnvironment)?;
-    NodeConfig::from_settings(settings)
+    jaas_file::apply(&mut settings).map_err(Failure::InvalidUsage)?;
+    Ok(NodeConfig::from_settings(settings)?)
 }
 
 #[allow(clippy::print_stdout, reason = "the startup message")]

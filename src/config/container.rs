@@ -47,8 +47,8 @@ pub fn container_settings(
     if let Some(advertised) = settings.get("advertised.listeners").cloned() {
         if is_controller_only && advertised.is_empty() {
             settings.remove("advertised.listeners");
-        } else if !is_controller_only {
-            settings.entry("listeners".to_owned()).or_insert_with(|| on_all_interfaces(&advertised));
+        } else if !is_controller_only && settings.get("listeners").is_none_or(String::is_empty) {
+            settings.insert("listeners".to_owned(), on_all_interfaces(&advertised));
         }
     }
     if !settings.contains_key("process.roles") && settings.contains_key("zookeeper.connect") {
@@ -87,7 +87,7 @@ fn replace_zookeeper(settings: &mut Settings) -> Result<(), ConfigError> {
     let is_free = |port: &u16| !listeners.split(',').any(|listener| listener.ends_with(&format!(":{port}")));
     let port = (9093..=u16::MAX).find(is_free).unwrap_or(9093);
     let protocols = settings.get("listener.security.protocol.map").cloned();
-    let protocols = protocols.unwrap_or_else(|| "PLAINTEXT:PLAINTEXT".to_owned());
+    let protocols = protocols.as_deref().unwrap_or("PLAINTEXT:PLAINTEXT").trim_end_matches([',', ' ']);
     settings.extend(
         [
             ("process.roles", "broker,controller".to_owned()),

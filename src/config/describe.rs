@@ -94,25 +94,26 @@ pub enum Resource<'a> {
 }
 
 /// Returns all configs of a resource, as they apply on this node. The caller removes configs, synonyms and
-/// documentation that were not requested.
+/// documentation that were not requested. Invalid overrides, which another version of Apache Kafka may have stored, are
+/// shown as written, so that they can be found and corrected.
 ///
 /// # Errors
-/// [`ConfigError`] if the overrides are invalid. The controller never accepts invalid overrides.
+/// [`ConfigError`] if a value that the resource inherits from the broker is invalid for the resource.
 pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<DescribedConfig>, ConfigError> {
     match resource {
         Resource::Broker => Ok(describe_broker(node)),
         Resource::BrokerDefault => Ok(describe_broker_default(node)),
         Resource::Topic(own) => {
-            let resolved = resolve_topic(node, own)?;
-            Ok(listed(Scope::Topic, &resolved, |key, value| {
+            let resolved = resolve_topic(node, &valid_overrides(Scope::Topic, own))?;
+            Ok(listed(Scope::Topic, own, &resolved, |key, value| {
                 let first = topic_synonyms(key.name).first().map(|(name, _)| *name);
                 let below = first.map_or_else(Vec::new, |name| synonyms(node, name, key.is_sensitive()));
                 with_own_synonym(own, key, value, ConfigSource::Topic, below)
             }))
         }
         Resource::Group(own) => {
-            let resolved = resolve_group(node, own)?;
-            Ok(listed(Scope::Group, &resolved, |key, value| {
+            let resolved = resolve_group(node, &valid_overrides(Scope::Group, own))?;
+            Ok(listed(Scope::Group, own, &resolved, |key, value| {
                 let below = match group_synonym(key.name) {
                     Some(name) => synonyms(node, name, key.is_sensitive()),
                     None => default_synonym(key).into_iter().collect(),
@@ -121,12 +122,19 @@ pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<Describ
             }))
         }
         Resource::ClientMetrics(own) => {
-            let resolved = Resolved::new(Scope::ClientMetrics, own.clone())?;
-            Ok(listed(Scope::ClientMetrics, &resolved, |key, value| {
+            let resolved = Resolved::new(Scope::ClientMetrics, valid_overrides(Scope::ClientMetrics, own))?;
+            Ok(listed(Scope::ClientMetrics, own, &resolved, |key, value| {
                 with_own_synonym(own, key, value, ConfigSource::ClientMetrics, Vec::new())
             }))
         }
     }
+}
+
+/// Returns the overrides that have a known key and a valid value.
+fn valid_overrides(scope: Scope, own: &Settings) -> Settings {
+    let mut valid = own.clone();
+    valid.retain(|name, text| key(scope, name).is_some_and(|key| key.parse(text).is_ok()));
+    valid
 }
 
 /// Returns the configs of a new topic for the CreateTopics response, sorted by name
@@ -177,17 +185,19 @@ fn entry(key: &'static Key, value: Option<String>, source: ConfigSource, synonym
 /// Describes the keys of a scope, in the order of Kafka's hash map. Internal keys come first, or are omitted if unset.
 fn listed(
     scope: Scope,
+    own: &Settings,
     resolved: &Resolved,
     synonyms: impl Fn(&'static Key, Option<&String>) -> Vec<Synonym>,
 ) -> Vec<DescribedConfig> {
     let all: Vec<&'static Key> = keys(scope).collect();
     let (mut internal, mut shown): (Vec<_>, Vec<_>) = all.into_iter().partition(|key| key.internal);
-    internal.retain(|key| resolved.raw.contains_key(key.name));
-    order::java_map_copied(&mut internal, resolved.raw.len(), |key| key.name);
+    internal.retain(|key| own.contains_key(key.name));
+    order::java_map_copied(&mut internal, own.len(), |key| key.name);
     let total = shown.len();
     order::java_map_filled(&mut shown, total, |key| key.name);
     let describe = |key: &'static Key| {
-        let value = resolved.value(key.name).map(|v| v.to_string());
+        let invalid = own.get(key.name).filter(|text| key.parse(text).is_err());
+        let value = invalid.cloned().or_else(|| resolved.value(key.name).map(|v| v.to_string()));
         let synonyms = synonyms(key, value.as_ref());
         let source = synonyms.first().map_or(ConfigSource::Default, |s| s.source);
         entry(key, value, source, synonyms)
@@ -306,9 +316,7 @@ pub(crate) fn resolve_group(node: &NodeConfig, overrides: &Settings) -> Result<R
             raw.insert(key.name.to_owned(), value.to_string());
         }
     }
-    let mut resolved = Resolved::new(Scope::Group, raw)?;
-    resolved.raw = overrides.clone();
-    Ok(resolved)
+    Resolved::new(Scope::Group, raw)
 }
 
 /// Returns whether the key is a list, to which IncrementalAlterConfigs can apply APPEND and SUBTRACT

@@ -103,6 +103,8 @@ fn protocol_named(name: &str, key: &str) -> Result<SecurityProtocol, ConfigError
 /// Parses `key:value` pairs (`Csv.parseCsvMap`). They are split at the last colon, so that keys may be IPv6 addresses.
 /// The error for an entry without a colon mimics the Java `substring` exception that Kafka reports.
 pub(crate) fn csv_map(key: &str, text: &str) -> Result<Vec<(String, String)>, ConfigError> {
+    // Ignore trailing commas, as Java's `String.split` does.
+    let text = text.trim_end_matches(|c: char| c == ',' || c.is_ascii_whitespace());
     if text.is_empty() {
         return Ok(Vec::new());
     }

@@ -72,9 +72,7 @@ pub(crate) fn resolve_topic(node: &NodeConfig, overrides: &Settings) -> Result<R
             raw.insert(key.name.to_owned(), value);
         }
     }
-    let mut resolved = Resolved::new(Scope::Topic, raw)?;
-    resolved.raw = overrides.clone();
-    Ok(resolved)
+    Resolved::new(Scope::Topic, raw)
 }
 
 /// Returns the broker's value for a topic key, in the unit of the topic key; `None` for keys without a broker synonym.

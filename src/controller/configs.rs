@@ -220,7 +220,9 @@ fn apply_operation(
     let mut parts: Vec<&str> = old.split(',').filter(|part| !part.is_empty()).collect();
     if append {
         let mut present: BTreeSet<&str> = parts.iter().copied().collect();
-        parts.extend(value.split(',').filter(|part| present.insert(*part)));
+        // Split as Java's `String.split` does: trailing commas are ignored, but an empty value is one empty item.
+        let items = value.trim_end_matches(',').split_terminator(',').chain(value.is_empty().then_some(""));
+        parts.extend(items.filter(|part| present.insert(*part)));
     } else {
         // Count the items of `value`: each removes only one occurrence from the old list.
         let mut to_remove: BTreeMap<&str, usize> = BTreeMap::new();
