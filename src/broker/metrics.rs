@@ -103,7 +103,7 @@ struct NodePages {
     /// The start of the current window of the request time quantiles.
     quantiles_since: Mutex<Instant>,
     /// Connections to other brokers, to fetch end offsets for consumer lag; `None` without the broker role.
-    pool: Option<Pool>,
+    pool: Option<Arc<Pool>>,
     /// Held while the metrics are collected, so that only one scrape runs at a time.
     collecting: tokio::sync::Mutex<()>,
 }
@@ -169,7 +169,7 @@ impl NodePages {
     fn new(sources: Sources, console: Console) -> Self {
         let unclean_elections =
             sources.quorum.as_ref().map(|_| UncleanElections::count(sources.images.clone(), sources.status.clone()));
-        let pool = sources.broker.as_ref().map(|(node, _)| node.new_pool("metrics"));
+        let pool = sources.broker.as_ref().map(|(node, _)| Arc::new(node.new_pool("metrics")));
         Self {
             sources,
             console,

@@ -13,10 +13,16 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
     let (transactions, filter) = layout::filtered(request, listed, |transaction| &transaction.transactional_id);
     let content = html! {
         h2 { "Transactions that hold back the last stable offset" }
-        @if blocking.is_empty() {
+        @if let Some(first) = blocking.unchecked.first() {
+            p.bad {
+                "Partitions that could not be checked, because no leader reported their offsets: " (first)
+                @if blocking.unchecked.len() > 1 { " and " (blocking.unchecked.len() - 1) " more" }
+            }
+        }
+        @if !blocking.transactions.is_empty() {
+            (table(&blocking.transactions))
+        } @else if blocking.unchecked.is_empty() {
             p.good { "No open transaction keeps records from consumers with isolation.level=read_committed." }
-        } @else {
-            (table(&blocking))
         }
         h2 { "Transactional ids" }
         (filter)

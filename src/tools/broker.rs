@@ -62,7 +62,7 @@ pub struct ListedBroker {
     pub leaders: usize,
     /// The number of its replicas.
     pub replicas: usize,
-    /// The size of its logs in bytes; null if the broker is fenced or does not respond.
+    /// The size of its logs in bytes; null if the broker is fenced, does not respond or denies access.
     pub log_bytes: Option<i64>,
 }
 
@@ -81,7 +81,7 @@ impl ListedBroker {
             is_fenced: broker.is_fenced,
             leaders: partitions.iter().filter(|partition| partition.leader == Some(id)).count(),
             replicas: partitions.iter().filter(|partition| partition.replicas.contains(&id)).count(),
-            log_bytes: dirs.map(log_bytes),
+            log_bytes: dirs.filter(|dirs| dirs.error_code == 0).map(log_bytes),
         }
     }
 }

@@ -39,7 +39,7 @@ pub struct Cluster {
     connections: BTreeMap<i32, Connection>,
     /// The cached partition leaders, updated by [`Cluster::metadata`].
     pub(crate) leaders: LeaderCache,
-    /// The time for which an unreachable leader is retried, in the hope that it returns or is replaced.
+    /// The time for which an unreachable leader or coordinator is retried, in the hope that it returns or is replaced.
     pub(crate) leader_timeout: Duration,
     /// The leaders that were unreachable for all of `leader_timeout`. Requests to them are sent once, without retries.
     pub(crate) dead_leaders: BTreeSet<i32>,
@@ -187,7 +187,7 @@ impl Cluster {
     }
 
     /// Sends a request to the coordinator of a group or a transactional id, and retries while the coordinator is
-    /// loading or has moved. `code` extracts the error code from a response.
+    /// loading, has moved or is unreachable. `code` extracts the error code from a response.
     ///
     /// # Errors
     /// As for [`Cluster::coordinator`] and [`Cluster::call_broker`].
@@ -198,12 +198,26 @@ impl Cluster {
         request: &R,
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<R::Response, ToolError> {
-        let deadline = deadline();
+        let timeout = self.leader_timeout;
+        self.call_coordinator_within(timeout, kind, key, request, code).await
+    }
+
+    /// Sends a request as [`Cluster::call_coordinator`] does, but retries an unreachable coordinator for `timeout`.
+    pub(crate) async fn call_coordinator_within<R: ClientRequest>(
+        &mut self,
+        timeout: Duration,
+        kind: CoordinatorType,
+        key: &str,
+        request: &R,
+        code: impl Fn(&R::Response) -> i16,
+    ) -> Result<R::Response, ToolError> {
+        let (deadline, connection_deadline) = (deadline(), monotonic().plus(timeout));
         loop {
             let coordinator = self.coordinator(kind, key).await?;
-            let response = self.call_broker(coordinator, request).await?;
-            if !error::is_transient(code(&response)) || monotonic() >= deadline {
-                return Ok(response);
+            match self.call_broker(coordinator, request).await {
+                Ok(response) if error::is_transient(code(&response)) && monotonic() < deadline => {}
+                Err(ToolError::Connection(_)) if monotonic() < connection_deadline => {}
+                result => return result,
             }
             host::task::sleep(RETRY_INTERVAL).await;
         }

@@ -17,7 +17,7 @@ use crate::error::{self, ToolError};
 use crate::options::{self, ClusterCommand};
 use crate::report::{Report, Table};
 pub use diff::{ComparedConfig, compared};
-pub use resource::{Configs, Resource, ResourceType, alter, describe, describe_all};
+pub use resource::{Configs, Resource, ResourceType, alter, describe, describe_all, describe_visible, values};
 
 /// The commands of `ottla config`.
 #[derive(Debug, clap::Subcommand)]
@@ -191,7 +191,7 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
         let of_kind = response.config_resources.iter().filter(|it| it.resource_type == kind as i8);
         resources.extend(of_kind.map(|it| Resource { kind, name: it.resource_name.to_string() }));
     }
-    let described = describe_all(cluster, &resources, None).await?;
+    let described = describe_visible(cluster, &resources, None).await?;
     let of_own = resources.iter().zip(described).map(|(resource, mut configs)| {
         configs.retain(|config| is_set_on(resource, config));
         configs

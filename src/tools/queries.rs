@@ -23,6 +23,6 @@ pub use crate::time::format_datetime;
 pub use crate::topic::describe::{DescribedPartition, DescribedTopic, topic};
 pub use crate::topic::producers::{TopicProducer, producers as topic_producers};
 pub use crate::topic::{ListedTopic, topics};
-pub use crate::txn::blocking::{BlockingTransaction, blocking};
+pub use crate::txn::blocking::{BlockingTransaction, BlockingTransactions, blocking};
 pub use crate::txn::list::{ListedTransaction, all as transactions};
 pub use crate::txn::producers::Producer;

@@ -1,11 +1,12 @@
 //! The lag of the groups that this broker coordinates, with the metric names of `kafka_exporter`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Address, Pool};
 use groups::{DescribeGroup, ListGroups, OffsetFetch, Request, Response};
-use host::task::TimeSlice;
+use host::task::{JoinSet, TimeSlice};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use model::{ErrorCode, NodeId, Offset, PartitionIndex, TopicName};
@@ -52,7 +53,7 @@ struct TopicOffsets {
 impl Groups {
     /// Requests the committed offsets from the coordinators, and the end offsets from the leaders. If the groups exceed
     /// [`MAX_BYTES`], the largest ones are omitted.
-    pub async fn collect(node: &Node, pool: &Pool) -> Self {
+    pub async fn collect(node: &Node, pool: &Arc<Pool>) -> Self {
         let mut reported = groups(node).await;
         let (all, mut bytes) = (reported.len(), 0);
         reported.sort_by_cached_key(Group::max_bytes);
@@ -164,7 +165,7 @@ async fn groups(node: &Node) -> Vec<Group> {
 /// respond are missing.
 async fn end_offsets(
     node: &Node,
-    pool: &Pool,
+    pool: &Arc<Pool>,
     partitions: BTreeSet<(TopicName, PartitionIndex)>,
 ) -> BTreeMap<(TopicName, PartitionIndex), Offset> {
     let mut ends = BTreeMap::new();
@@ -185,6 +186,8 @@ async fn end_offsets(
             }
         }
     }
+    // Query all leaders at once, so that their timeouts do not add up.
+    let mut calls = JoinSet::new();
     for (leader, topics) in remote {
         let Some((host, port)) = node.address_of(leader, &node.config().listeners.inter_broker) else { continue };
         let topics = topics.into_iter().map(|(name, partitions)| {
@@ -192,7 +195,11 @@ async fn end_offsets(
         });
         let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics.collect());
         let address = Address { node: leader, host, port };
-        let Ok(response) = pool.call(&address, &request, TIMEOUT).await else { continue };
+        let pool = Arc::clone(pool);
+        calls.spawn(async move { pool.call(&address, &request, TIMEOUT).await });
+    }
+    while let Some(result) = calls.join_next().await {
+        let Ok(Ok(response)) = result else { continue };
         for topic in response.topics {
             let name = TopicName::from(topic.name.as_str());
             let known = topic.partitions.iter().filter(|partition| partition.error_code == ErrorCode::None.code());

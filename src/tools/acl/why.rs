@@ -26,7 +26,7 @@ pub struct WhyArgs {
     #[arg(value_parser = resource)]
     resource: (ResourceType, String),
     /// The address from which the client connects.
-    #[arg(long, default_value = WILDCARD, hide_default_value = true)]
+    #[arg(long, default_value = WILDCARD, hide_default_value = true, value_parser = address)]
     host: String,
     /// The `super.users` of the brokers, which Apache Kafka does not show to clients.
     #[arg(long, value_name = "PRINCIPAL;...")]
@@ -34,6 +34,11 @@ pub struct WhyArgs {
     /// Assumes that the brokers have `allow.everyone.if.no.acl.found=true`.
     #[arg(long)]
     allow_everyone_if_no_acl_found: bool,
+}
+
+/// Formats an IP address as brokers do before they compare it with the host of an ACL.
+fn address(text: &str) -> Result<String, String> {
+    Ok(text.parse().map_or_else(|_| text.to_owned(), wire::java_address))
 }
 
 fn resource(text: &str) -> Result<(ResourceType, String), String> {

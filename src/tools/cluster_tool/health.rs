@@ -78,9 +78,9 @@ pub async fn check(cluster: &mut Cluster, max_disk_usage: u8) -> Result<Health, 
     };
     let topics: Vec<&[PartitionState]> = partitions.chunk_by(|a, b| a.topic == b.topic).collect();
     let resources = topics.iter().filter_map(|topic| topic.first()).map(|first| Resource::topic(&first.topic));
-    let configs = configs::describe(cluster, &resources.collect::<Vec<_>>(), Some(&topics::CONFIGS)).await?;
-    for (topic, configs) in topics.iter().zip(&configs) {
-        problems.extend(topics::problems(topic, configs, response.brokers.len()));
+    let described = configs::describe_visible(cluster, &resources.collect::<Vec<_>>(), Some(&topics::CONFIGS)).await?;
+    for (topic, entries) in topics.iter().zip(described) {
+        problems.extend(topics::problems(topic, &configs::values(entries), response.brokers.len()));
     }
     let mut listed_brokers: Vec<ListedBroker> = Vec::new();
     let mut reachable = Vec::new();

@@ -109,10 +109,12 @@ fn value(config: &DescribeConfigsResourceResult) -> Option<String> {
     config.value.as_ref().map(|value| value.to_string())
 }
 
-/// Returns the default of a key. Falls back to the built-in default, because DescribeConfigs omits defaults that derive
-/// from a broker key with a different unit.
+/// Returns the default of a key. Falls back to the built-in default, because DescribeConfigs either omits a default
+/// that derives from a broker key in hours, or reports it without converting it.
 fn default(kind: ResourceType, config: &DescribeConfigsResourceResult) -> Option<String> {
-    if let Some(synonym) = config.synonyms.iter().find(|synonym| synonym.source == DEFAULT_CONFIG) {
+    if let Some(synonym) = config.synonyms.iter().find(|synonym| synonym.source == DEFAULT_CONFIG)
+        && synonym.name.ends_with(".hours") == config.name.ends_with(".hours")
+    {
         return synonym.value.as_ref().map(|value| value.to_string());
     }
     let scope = match kind {

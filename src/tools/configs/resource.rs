@@ -7,6 +7,7 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use model::ErrorCode;
 
 use crate::cluster::Cluster;
 use crate::error::{self, ToolError};
@@ -88,6 +89,29 @@ pub async fn describe_all(
     resources: &[Resource],
     keys: Option<&[&str]>,
 ) -> Result<Vec<Vec<DescribeConfigsResourceResult>>, ToolError> {
+    read(cluster, resources, keys, &[]).await
+}
+
+/// Returns configurations as [`describe_all`] does, but none for a topic that has been deleted or whose configurations
+/// the client may not read. Use it for topics that come from a listing rather than from the user.
+///
+/// # Errors
+/// A broker does not respond, or reports any other error.
+pub async fn describe_visible(
+    cluster: &mut Cluster,
+    resources: &[Resource],
+    keys: Option<&[&str]>,
+) -> Result<Vec<Vec<DescribeConfigsResourceResult>>, ToolError> {
+    let ignored = [ErrorCode::UnknownTopicOrPartition.code(), ErrorCode::TopicAuthorizationFailed.code()];
+    read(cluster, resources, keys, &ignored).await
+}
+
+async fn read(
+    cluster: &mut Cluster,
+    resources: &[Resource],
+    keys: Option<&[&str]>,
+    ignored_errors: &[i16],
+) -> Result<Vec<Vec<DescribeConfigsResourceResult>>, ToolError> {
     let mut described = Vec::with_capacity(resources.len());
     let is_same_request =
         |a: &Resource, b: &Resource| a.broker_id().ok() == Some(None) && b.broker_id().ok() == Some(None);
@@ -112,7 +136,9 @@ pub async fn describe_all(
             };
             let result = response.results.iter().find(is_it);
             let result = result.ok_or_else(|| ToolError::Connection(format!("the response lacks {resource}")))?;
-            error::check(result.error_code, result.error_message.as_deref())?;
+            if !ignored_errors.contains(&result.error_code) {
+                error::check(result.error_code, result.error_message.as_deref())?;
+            }
             described.push(result.configs.clone());
         }
     }
@@ -128,9 +154,14 @@ pub async fn describe(
     resources: &[Resource],
     keys: Option<&[&str]>,
 ) -> Result<Vec<Configs>, ToolError> {
-    let value = |config: DescribeConfigsResourceResult| Some((config.name.to_string(), config.value?.to_string()));
     let described = describe_all(cluster, resources, keys).await?;
-    Ok(described.into_iter().map(|configs| configs.into_iter().filter_map(value).collect()).collect())
+    Ok(described.into_iter().map(values).collect())
+}
+
+/// Returns the values by key, omitting null and secret values.
+pub fn values(configs: Vec<DescribeConfigsResourceResult>) -> Configs {
+    let value = |config: DescribeConfigsResourceResult| Some((config.name.to_string(), config.value?.to_string()));
+    configs.into_iter().filter_map(value).collect()
 }
 
 /// Sets values, or removes them if they are `None`. The update is atomic.

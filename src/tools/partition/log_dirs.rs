@@ -101,6 +101,7 @@ async fn progress(cluster: &mut Cluster, wanted: &DirMove) -> Result<Progress, T
         DescribableLogDirTopic::default().with_topic(topic_name(&wanted.topic)).with_partitions(vec![wanted.partition]);
     let request = DescribeLogDirsRequest::default().with_topics(Some(vec![topic]));
     let response = cluster.call_broker(wanted.broker, &request).await?;
+    error::check(response.error_code, None)?;
     let dir = response.results.iter().filter(|dir| *dir.log_dir == *wanted.log_dir);
     let replica = dir.flat_map(|dir| &dir.topics).flat_map(|topic| &topic.partitions).next();
     Ok(match replica {

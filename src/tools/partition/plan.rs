@@ -62,10 +62,11 @@ pub fn relocate(
             return Err(format!("{name} needs {count} brokers for its replicas, but there are {usable}"));
         }
         // Remove excess replicas: first those on drained brokers, then those on brokers that are down. After that,
-        // remove from the end of the list, so that the preferred leader stays.
+        // prefer those that share a rack. Remove from the end of the list, so that the preferred leader stays.
         while to.len() > count {
             let excess = to.iter().rposition(|id| drained.contains(id));
             let excess = excess.or_else(|| to.iter().rposition(|id| !brokers.contains_key(id)));
+            let excess = excess.or_else(|| last_in_shared_rack(&to, brokers));
             let removed = to.remove(excess.unwrap_or(to.len() - 1));
             load.entry(removed).and_modify(|count| *count = count.saturating_sub(1));
         }
@@ -144,6 +145,11 @@ fn best(replicas: &[i32], old: Option<i32>, brokers: &Brokers, load: &BTreeMap<i
     let others: Vec<i32> = replicas.iter().filter(|id| Some(**id) != old).copied().collect();
     let free = brokers.keys().filter(|id| !replicas.contains(id));
     free.min_by_key(|id| (usize::MAX - racks(&others, brokers, **id), load.get(id).copied(), **id)).copied()
+}
+
+/// Returns the position of the last replica that is in the same rack as an earlier one.
+fn last_in_shared_rack(replicas: &[i32], brokers: &Brokers) -> Option<usize> {
+    (1..replicas.len()).rfind(|&at| replicas[..at].iter().any(|id| brokers.get(id) == brokers.get(&replicas[at])))
 }
 
 /// Returns the number of distinct racks among `replicas` and `new`.

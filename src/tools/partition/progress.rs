@@ -72,7 +72,7 @@ async fn sizes(cluster: &mut Cluster, plan: &[Move]) -> Sizes {
     for id in brokers {
         let Ok(response) = cluster.call_broker(id, &request).await else { continue };
         for topic in response.results.iter().flat_map(|dir| &dir.topics) {
-            for partition in &topic.partitions {
+            for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
                 sizes.insert((id, topic.name.to_string(), partition.partition_index), partition.partition_size);
             }
         }

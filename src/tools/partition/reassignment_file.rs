@@ -14,8 +14,15 @@ use crate::error::ToolError;
 /// The replicas of partitions, in the format of `--reassignment-json-file`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ReassignmentFile {
+    // Optional in input files, but always present in the output that the schema describes.
+    #[serde(default = "default_version")]
+    #[schemars(!default)]
     version: i32,
     partitions: Vec<Assignment>,
+}
+
+fn default_version() -> i32 {
+    1
 }
 
 /// The replicas of a partition.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::TopicPartition;
+use model::{ErrorCode, TopicPartition};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -26,7 +26,10 @@ pub struct BlockingArgs {
 /// The output of `ottla txn blocking`.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct BlockingTransactions {
-    transactions: Vec<BlockingTransaction>,
+    /// The open transactions, those that block the most records first.
+    pub transactions: Vec<BlockingTransaction>,
+    /// The partitions that could not be checked, for example because their leader is down.
+    pub unchecked: Vec<String>,
 }
 
 /// An open transaction on a partition. Consumers with `isolation.level=read_committed` wait for its end.
@@ -51,10 +54,10 @@ impl BlockingTransaction {
 }
 
 pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, ToolError> {
-    let transactions = blocking(cluster, &args.partitions).await?;
+    let found = blocking(cluster, &args.partitions).await?;
     let titles = ["TOPIC", "PARTITION", "START OFFSET", "WAITING", "TRANSACTIONAL ID", "PRODUCER ID", "LAST RECORD"];
     let mut table = Table::new(titles);
-    for transaction in &transactions {
+    for transaction in &found.transactions {
         let producer = &transaction.producer;
         table.row([
             producer.topic.clone(),
@@ -66,18 +69,18 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
             format_datetime(producer.last_timestamp_ms),
         ]);
     }
-    Ok(Report::new(table.to_string(), &BlockingTransactions { transactions }))
+    let text = match found.unchecked.as_slice() {
+        [] => table.to_string(),
+        unchecked => format!("{table}error: no leader reported the offsets of {}\n", unchecked.join(", ")),
+    };
+    Ok(Report::new(text, &found).failed_if(!found.unchecked.is_empty()))
 }
 
-/// Returns the open transactions on these partitions, or on all partitions. Those that block the most records come
-/// first.
+/// Returns the open transactions on these partitions, or on all partitions.
 ///
 /// # Errors
 /// A broker cannot be reached, or a coordinator has not loaded its transactions yet.
-pub async fn blocking(
-    cluster: &mut Cluster,
-    arguments: &[TopicPartitions],
-) -> Result<Vec<BlockingTransaction>, ToolError> {
+pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> Result<BlockingTransactions, ToolError> {
     let selected: BTreeSet<TopicPartition> = match arguments {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
         arguments => leaders::select(cluster, arguments).await?,
@@ -85,8 +88,13 @@ pub async fn blocking(
     let ends = leaders::at(&selected, LATEST);
     let stable = leaders::list_offsets(cluster, &ends, true).await?;
     let high_watermarks = leaders::list_offsets(cluster, &ends, false).await?;
-    // Keep the partitions whose last stable offset is below the high watermark. Skip leaderless ones, which report
-    // neither offset.
+    let mut unchecked = Vec::new();
+    for partition in &selected {
+        if is_unavailable(stable.get(partition)) || is_unavailable(high_watermarks.get(partition)) {
+            unchecked.push(partition.to_string());
+        }
+    }
+    // Keep the partitions whose last stable offset is below the high watermark.
     let behind = stable.into_iter().filter_map(|(partition, offset)| {
         let high_watermark = *high_watermarks.get(&partition)?.as_ref().ok()?;
         (offset.ok()? < high_watermark).then_some((partition, high_watermark))
@@ -104,5 +112,14 @@ pub async fn blocking(
     };
     let mut transactions: Vec<BlockingTransaction> = open.into_iter().map(transaction).collect();
     transactions.sort_by_key(|transaction| -transaction.waiting);
-    Ok(transactions)
+    Ok(BlockingTransactions { transactions, unchecked })
+}
+
+/// Returns true if an offset lookup failed, unless the topic has been deleted.
+fn is_unavailable(offset: Option<&Result<i64, ToolError>>) -> bool {
+    match offset {
+        Some(Ok(_)) => false,
+        Some(Err(ToolError::Kafka { code, .. })) => *code != ErrorCode::UnknownTopicOrPartition.code(),
+        _ => true,
+    }
 }

@@ -124,6 +124,8 @@ async fn read(
             Err(ToolError::Kafka { code, .. }) if !is_strict && code == ErrorCode::TopicAuthorizationFailed.code() => {
                 continue;
             }
+            // The topic was deleted after it was listed.
+            Err(ToolError::Kafka { code, .. }) if code == ErrorCode::UnknownTopicOrPartition.code() => continue,
             active => active?,
         };
         producers.extend(active.into_iter().map(|producer| Producer {

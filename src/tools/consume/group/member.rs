@@ -191,7 +191,9 @@ impl Task {
     ) -> Result<ConsumerGroupHeartbeatResponse, ToolError> {
         let group = self.membership.group();
         let code = |response: &ConsumerGroupHeartbeatResponse| response.error_code;
-        let response = self.cluster.call_coordinator(CoordinatorType::Group, group, request, code).await;
+        // Return connection errors at once: a response may have been lost, so the next heartbeat must be a full one.
+        let response =
+            self.cluster.call_coordinator_within(Duration::ZERO, CoordinatorType::Group, group, request, code).await;
         let checked = response.and_then(|response| {
             error::check(response.error_code, response.error_message.as_deref())?;
             Ok(response)
