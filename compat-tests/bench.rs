@@ -1,5 +1,5 @@
-//! `cargo x bench`: Ottla, Apache Kafka and the floor (a minimal broker, as a baseline) side by side. Contenders take
-//! turns in each round; the results are printed as a table of medians and ratios.
+//! `cargo x bench`: compares three contenders: Ottla, Apache Kafka and the floor (a minimal broker that serves as a
+//! baseline). They take turns in each round. The results are printed as a table of medians and ratios.
 
 pub mod commits;
 pub mod compaction;
@@ -28,9 +28,10 @@ pub use contender::Contender;
 use rows::{Plan, Row};
 use sheet::Sheet;
 
-/// Prints a table and writes it as JSON. With `--assert`, returns true if all performance targets (aims) are met.
+/// Runs the benchmark, prints a table of results and saves them as JSON. With `--assert`, returns true only if all
+/// performance targets (aims) are met.
 ///
-/// `--quick` is short enough to run on every change. `--only load,start` selects rows by name prefix.
+/// `--quick` is short enough to run on every change. `--only load,start` selects workloads (rows) by name prefix.
 /// `--against ottla,floor` selects contenders. `--rounds N` defaults to 3, or 1 with `--quick`.
 /// `--json FILE` defaults to `target/bench.json`.
 /// `--wide N` is the number of partitions in the row `wide`, a multiple of 100 (default 1000; 600 with `--quick`).
@@ -59,7 +60,7 @@ pub fn bench(args: &[String]) -> Result<bool> {
         .filter(|row| wanted.is_empty() || wanted.iter().any(|start| row.name().starts_with(start)))
         .collect();
     if rows.is_empty() {
-        bail!("no such rows: {wanted:?}; there are {:?}", Row::ALL.map(Row::name));
+        bail!("--only {wanted:?} matches no row; the rows are {:?}", Row::ALL.map(Row::name));
     }
     let contenders = match options.value("against") {
         Some(names) => names.split(',').map(Contender::read).collect::<Result<Vec<_>>>()?,

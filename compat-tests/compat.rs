@@ -39,8 +39,7 @@ use options::Options;
 /// An available check, which the command line may or may not select.
 struct Entry {
     name: String,
-    /// True if the check starts brokers on its own directories, so it cannot run against a broker that is already
-    /// running elsewhere.
+    /// True if the check starts its own brokers. Such checks are skipped when `--address` names an external broker.
     own_directory: bool,
     run: fn(&Harness, &str) -> Result<String>,
 }

@@ -1,5 +1,5 @@
-//! `cargo x crash`: repeated SIGKILL under load. No acknowledged record may be lost, duplicated, or moved to a
-//! different offset.
+//! `cargo x crash`: repeatedly kills a broker under load with SIGKILL. No acknowledged record may be lost, duplicated,
+//! or moved to a different offset.
 
 pub mod cluster;
 pub mod compaction;
@@ -43,15 +43,15 @@ const SEGMENT: &str = "1048576";
 /// scratch directory even if the test passes.
 ///
 /// `--compaction` kills the broker during compactions instead, and verifies the last value of each key. `--moves`
-/// moves replicas between two log directories all the time.
+/// keeps moving replicas between two log directories during the rounds.
 ///
-/// `--cluster` injects failures into a cluster of three nodes (6 rounds);
-/// `--act kill|term|pause|torn|two|cut|full|power|blackout` selects one kind, `--session` sets the broker session
-/// timeout in milliseconds.
+/// `--cluster` injects failures into a cluster of three nodes (6 rounds).
+/// `--act kill|term|pause|torn|two|cut|full|power|blackout` selects one kind of failure. `--session` sets the broker
+/// session timeout in milliseconds.
 ///
 /// `--cluster --transactions` adds transactional producers and verifies their history (`--quick`: 3 rounds).
 ///
-/// `--power` cuts the power of the disks, which lose unsynced writes. It tests a single node (200 rounds;
+/// `--power` simulates power cuts, in which unsynced writes are lost. It tests a single node (200 rounds;
 /// `--act load|stop|again|twice|rest` selects one scenario), or three nodes with `--cluster` (50 rounds).
 ///
 /// # Errors
@@ -137,7 +137,7 @@ fn plan(options: &Options, contender: Contender, rounds: u64) -> Result<cluster:
     Ok(cluster::Plan { kind, rounds, act, transactions, keys })
 }
 
-/// What runs alongside the producers: Kafka's VerifiableProducer, and replica moves between log directories.
+/// Optional extra load: Kafka's VerifiableProducer, and replica moves between log directories.
 #[derive(Clone, Copy, Debug)]
 struct RoundOptions {
     with_java: bool,
@@ -263,7 +263,7 @@ fn no_panic(site: &Site) -> Result<()> {
     Ok(())
 }
 
-#[expect(clippy::print_stdout, reason = "the rounds are for the person at the terminal")]
+#[expect(clippy::print_stdout, reason = "progress is printed to the terminal")]
 fn say(text: &str) {
     println!("{text}");
 }

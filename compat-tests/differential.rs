@@ -49,7 +49,7 @@ pub use generated::{Names, one_of_each_named};
 /// of the two brokers.
 type Part = fn(&mut Client) -> Result<()>;
 
-/// Parts in order: a part may use topics of the parts before it.
+/// The parts, in the order in which they run. A part may use topics that earlier parts created.
 const PARTS: &[(&str, Part)] = &[
     ("headers", headers::run),
     ("topics", topics::run),
@@ -118,8 +118,8 @@ pub fn retention(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares the responses to requests that only non-Java clients send: compressed streams, and strings that are not
-/// UTF-8.
+/// Compares the responses to requests that only non-Java clients send: records compressed by other encoders, and
+/// strings that are not UTF-8.
 ///
 /// # Errors
 /// The same as for [`script`].
@@ -184,7 +184,7 @@ pub fn cluster(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares groups on clusters of three nodes, while one node is paused and killed.
+/// Compares the responses to group requests on three-node clusters while a node is paused or down.
 ///
 /// # Errors
 /// The same as for [`script`].
@@ -250,7 +250,7 @@ fn run_clusters<T: Send>(
     })
 }
 
-/// Configuration of both brokers: no expiration by time, and few random choices.
+/// Returns the configuration of both brokers. It disables time-based retention, and keeps responses reproducible.
 fn layout() -> Layout {
     Layout::default()
         .with("log.retention.ms", "-1")

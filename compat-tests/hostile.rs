@@ -31,11 +31,19 @@ const FILL: u64 = 64 << 20;
 /// Number of sockets that may stay open after the attacks: the broker's own, and some that are still being closed.
 const SOCKETS_LEFT: usize = 40;
 
-/// Attacks a broker for a while, and verifies the broker and the honest clients. Returns true if all checks passed.
+/// Attacks a broker for a while, then verifies that it is still healthy and that the honest clients were served.
+/// Returns true if all checks passed.
 ///
-/// Options, with their defaults: `--seconds N` (20), `--quick` (8 seconds), `--connections N` (200), `--idle N` (2000),
-/// `--seed N`, `--attack NAME` runs only this attack, `--mib N` is the limit for resident memory (256), `--max-ms N`
-/// the longest wait of an honest client (2000), `--against kafka`. `--costly` runs [`costly::costly`] instead.
+/// Options, with defaults in parentheses:
+/// - `--seconds N`: duration of the attacks (20, or 8 with `--quick`).
+/// - `--connections N`: number of attacking connections (200).
+/// - `--idle N`: number of idle connections per listener (2000).
+/// - `--seed N`: random seed (the current time).
+/// - `--attack NAME`: run only this attack.
+/// - `--mib N`: limit for the broker's resident memory (256).
+/// - `--max-ms N`: latency limit for an honest client (2000).
+/// - `--against kafka`: test Apache Kafka instead of Ottla.
+/// - `--costly`: run [`costly::costly`] instead.
 ///
 /// # Errors
 /// Invalid arguments, or a missing program.
@@ -65,7 +73,7 @@ pub fn hostile(args: &[String]) -> Result<bool> {
     }
     throughput::produce(&site.address(), TOPIC, 4, FILL)?;
     let (resident, _) = running.process.resident_kib()?;
-    say(&format!("{}, seed {seed}, {connections} connections, {} MiB before", contender.text(), resident >> 10));
+    say(&format!("{}, seed {seed}, {connections} connections, initial RSS {} MiB", contender.text(), resident >> 10));
 
     let attacker = Attacker::new(&site.address(), &secure.address, options.value("attack"))?;
     let (stop, attacks) = (AtomicBool::new(false), AtomicU64::new(0));
@@ -130,7 +138,7 @@ fn verify_alive(running: &Running) -> Result<String> {
     Ok(format!("the broker logged {} KiB", log.len() >> 10))
 }
 
-/// Verifies that the broker has closed most sockets some seconds after all clients have left.
+/// Verifies that the broker closes the sockets of disconnected clients within ten seconds.
 fn verify_sockets_closed(running: &Running) -> Result<String> {
     let since = Stopwatch::start();
     loop {

@@ -1,4 +1,4 @@
-//! Binary of the test suites; `cargo x` runs it.
+//! The `judge` binary, which runs the test suites for `cargo x`.
 
 use std::process::ExitCode;
 

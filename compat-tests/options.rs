@@ -23,7 +23,7 @@ impl Options {
                 options.push((name.to_owned(), Some(value.clone())));
             } else {
                 bail!(
-                    "there is no option {arg}; there are: --{} and --{} VALUE",
+                    "there is no option {arg}; flags: --{}; options that take a value: --{}",
                     flags.join(", --"),
                     keys.join(", --")
                 );

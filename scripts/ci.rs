@@ -68,7 +68,7 @@ impl Run {
         Ok(())
     }
 
-    /// Runs a program of `compat-tests` as a step.
+    /// Runs a test suite from `compat-tests` as a step.
     fn judge(&mut self, name: &str, command: &str, args: &[&str]) -> Result<()> {
         let args: Vec<String> = args.iter().map(|&arg| arg.to_owned()).collect();
         self.step(name, |failures| compat_tests::run(command, &args, failures))

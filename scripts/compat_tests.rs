@@ -1,4 +1,4 @@
-//! Builds the release binary and runs a program of `compat-tests` against it.
+//! Builds the release binary and runs a test suite from `compat-tests` against it.
 
 use anyhow::Result;
 

@@ -24,7 +24,7 @@ const CHORES: &[Chore] = &[
     Chore { name: "fix", summary: "format, and let clippy fix what it can", options: "It has no options." },
     Chore {
         name: "tidy",
-        summary: "check dependencies between crates, the length of files and leftover words",
+        summary: "check project rules, such as permitted crate dependencies and maximum file length",
         options: "It has no options.",
     },
     Chore {
@@ -52,12 +52,15 @@ NAMES              only the checks whose names contain one of these words
         summary: "compare the performance of Ottla, Apache Kafka and a minimal server",
         options: "\
 --quick            a short run, fast enough to repeat after every change
---only A,B         only the rows whose names start with A or B, such as start,load-12,wide
---against A,B      the contenders (ottla,kafka,floor); `metrics` is Ottla with metrics on, scraped every 5 seconds
+--only A,B         only the benchmarks whose names start with A or B, such as start,load-12,wide
+--against A,B      the servers to compare (ottla,kafka,floor); `floor` is the minimal server,
+                   and `metrics` is Ottla with its metrics scraped every 5 seconds
 --rounds N         take the median of N rounds (3; 1 with --quick)
---mib N            the size of the load; --seconds N its duration, --wide N the partitions in the row `wide`
+--mib N            the size of the load, in MiB
+--seconds N        the duration of the load
+--wide N           the number of partitions in the benchmark `wide`
 --assert           fail if a target is missed
---json FILE        where the figures go (target/bench.json)",
+--json FILE        write the results to FILE (target/bench.json)",
     },
     Chore {
         name: "crash",
@@ -65,16 +68,18 @@ NAMES              only the checks whose names contain one of these words
         options: "\
 --compaction       kill during compactions instead
 --moves            kill during moves between log directories
---cluster          kill, stop, pause and cut off nodes of a cluster of three, and print how long clients waited
+--cluster          kill, stop, pause and isolate nodes of a three-node cluster, and print how long clients waited
 --transactions     with --cluster: add transactional producers, and verify the history of their transactions
---power            cut the power instead, of one node or of three with --cluster: unsynced writes are lost (needs root)
---act NAME         only this failure of a cluster (kill, term, pause, torn, two, cut, full, power, blackout),
+--power            simulate power cuts, which lose unsynced writes (needs root); can be combined with --cluster
+--act NAME         only this scenario of --cluster (kill, term, pause, torn, two, cut, full, power, blackout),
                    or only this scenario of --power (load, stop, again, twice, rest)
---session N        broker.session.timeout.ms of a cluster
---quick            few rounds; --rounds N chooses the number, --seed N repeats a run
+--session N        with --cluster: set broker.session.timeout.ms to N
+--quick            run only a few rounds
+--rounds N         the number of rounds
+--seed N           the random seed, to repeat an earlier run
 --gib N            after the last round, measure a restart with N GiB of log
 --against kafka    test Apache Kafka instead
---no-java          leave out Kafka's own producer
+--no-java          do not run Kafka's Java producer
 --keep             keep the data directory even if the test passes",
     },
     Chore {
@@ -83,7 +88,7 @@ NAMES              only the checks whose names contain one of these words
         options: "\
 --kill WHICH       leader (default), follower or controller
 --nodes N          the number of nodes (3)
---port N           clients connect to the ports N, N+2, ...; controllers use those between (9092)
+--port N           the first port (9092); brokers listen on N, N+2, ... and controllers on N+1, N+3, ...
 --dir DIR          keep data and logs there
 --seconds N        duration of the load before and after the kill (3)
 --stay             leave the cluster running until Ctrl-C
@@ -94,10 +99,14 @@ NAMES              only the checks whose names contain one of these words
         summary: "run malicious clients alongside normal ones",
         options: "\
 --costly           valid requests that are expensive to process, instead of malformed ones
---quick            8 seconds; --seconds N chooses the duration (20), --seed N repeats a run
+--quick            run for only 8 seconds
+--seconds N        the duration of the run (20)
+--seed N           the random seed, to repeat an earlier run
 --attack NAME      only this attack
---connections N    attacking connections (200), besides --idle N idle ones (2000)
---mib N            the limit for resident memory (256); --max-ms N limits a normal client's wait (2000)
+--connections N    the number of attacking connections (200)
+--idle N           the number of additional idle connections (2000)
+--mib N            fail if the broker's resident memory exceeds N MiB (256)
+--max-ms N         fail if a normal client waits longer than N ms (2000)
 --against kafka    test Apache Kafka instead",
     },
     Chore {

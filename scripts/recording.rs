@@ -9,7 +9,7 @@ const COLUMNS: usize = 100;
 const CHARACTER: (usize, usize) = (8, 19);
 const MARGIN: usize = 16;
 
-/// Colours follow the reader's light or dark mode. Without animations all lines are shown.
+/// The style sheet. Colours follow the reader's light or dark mode. If animations are off, all lines appear at once.
 const STYLE: &str = "\
 text{font:13px ui-monospace,SFMono-Regular,Menlo,Consolas,monospace;fill:#1f2328;white-space:pre}
 rect{fill:#f6f8fa;stroke:#d1d9e0}.c{fill:#0969da}

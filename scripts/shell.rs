@@ -16,7 +16,7 @@ pub fn program(name: impl AsRef<OsStr>, args: &[&str]) -> Result<Command> {
     Ok(command)
 }
 
-/// Returns a command for the cargo that runs this program.
+/// Returns a command that invokes the same cargo binary that started this program.
 pub fn cargo(args: &[&str]) -> Result<Command> {
     program(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), args)
 }

@@ -67,8 +67,8 @@ impl Failures {
     /// The maximum number of lines that are kept.
     const MAX_LINES: usize = 200;
 
-    /// Reads the next line of a program's output. Failure details start at a `failures:` line (cargo) or a line with
-    /// `-- NAME` (`judge`, the compatibility test runner), and end at the summary line.
+    /// Reads the next line of a program's output. Failure details start at a `failures:` line (cargo) or a `-- NAME`
+    /// line (the compatibility test runner), and end at the summary line.
     pub fn read(&mut self, line: &str) {
         if Tally::read(line).is_some() {
             self.is_inside = false;

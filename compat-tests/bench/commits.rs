@@ -24,7 +24,7 @@ const MEASURED: u64 = 1000;
 /// The request to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Commits one offset of a group without members. Each connection has its own group.
+    /// Commits one offset for a group that has no members. Each connection has its own group.
     Commit,
     /// Produces one record of this size into one partition, with acks=all. Each connection has its own partition.
     Produce(usize),

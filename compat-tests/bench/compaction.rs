@@ -19,8 +19,8 @@ use crate::rng::Rng;
 const BATCH: u64 = 1000;
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Measures the compaction of a log with `keys` keys, a quarter of them written twice: uncompressed and with lz4,
-/// `rounds` times each.
+/// Measures the compaction of a log with `keys` keys, a quarter of which are written twice. Each round compacts one
+/// uncompressed log and one lz4 log.
 ///
 /// # Errors
 /// The broker under test (`contender`) fails.
@@ -35,7 +35,7 @@ pub fn passes(dir: &Path, keys: u64, rounds: u64, contender: Contender, sheet: &
             fill(&mut connection, &topic, keys, codec)?;
             let folder = log_dir.join(format!("{topic}-0"));
             let end = active_base(&folder)?;
-            ensure!(end > 0, "{topic} has one segment, which is never compacted");
+            ensure!(end > 0, "{topic} has only the active segment, which is never compacted");
             let sizes = segments(&folder)?.into_values().map(|path| Ok(path.metadata()?.len()));
             let bytes = sizes.sum::<Result<u64>>()? as f64;
             rustix::fs::sync();
@@ -63,8 +63,8 @@ pub fn passes(dir: &Path, keys: u64, rounds: u64, contender: Contender, sheet: &
     Ok(())
 }
 
-/// Creates a topic that is not compacted yet, with segments of 4 MiB. Writes each key once, and then a quarter of them
-/// again.
+/// Creates a compacted topic with 4 MiB segments, writes each key once, and then overwrites a quarter of the keys. The
+/// cleaner skips the topic until the caller lowers `min.cleanable.dirty.ratio` from 1.
 ///
 /// # Errors
 /// A request is rejected.

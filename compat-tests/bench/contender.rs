@@ -1,4 +1,5 @@
-//! Contenders of the benchmark. Each is started the way its users would start it, with the same `server.properties`.
+//! The brokers that the benchmark compares (contenders). Ottla and Apache Kafka get the same configuration, and each is
+//! started the way its users would start it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -199,7 +200,7 @@ impl Running {
 /// `kafka-run-class.sh`.
 fn kafka(node: &Node) -> Result<Command> {
     let jars = jars::ensure()?;
-    // `jars.java` is tuned for command line tools, so only its logging options are copied.
+    // Copy only the system properties, which set up logging. The other JVM options are tuned for command line tools.
     let kit = jars.java(128, "WARN");
     let logging = kit.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));
     let mut java = Command::new("java");

@@ -64,7 +64,7 @@ fn connection(mut stream: TcpStream, logs: &Logs, dir: &Path) -> Result<()> {
                 let id = frame.get(4..8).context("the request is truncated")?;
                 stream.write_all(&[&[0, 0, 0, 10], id, &[0, 0, 0, 0, 0, 0]].concat())?;
             }
-            key => bail!("the floor does not know API {key:?}"),
+            key => bail!("the floor does not support API key {key:?}"),
         }
     }
 }
@@ -173,7 +173,7 @@ fn fetch(stream: &mut TcpStream, mut frame: Bytes, logs: &Logs) -> Result<()> {
     let header = RequestHeader::decode(&mut frame, 2)?;
     let request = FetchRequest::decode(&mut frame, FETCH)?;
     ensure!(!frame.has_remaining(), "the Fetch request has trailing bytes");
-    // Parts of the response: bytes in memory, each followed by a part of a log file.
+    // The response alternates between fields encoded in memory and records sent straight from a log file.
     let mut pieces: Vec<(Vec<u8>, Option<Piece>)> = Vec::new();
     let mut head = header.correlation_id.to_be_bytes().to_vec();
     head.extend([0; 11]);

@@ -1,5 +1,5 @@
-//! Open-loop latency: records are sent at fixed times, independent of earlier responses. Latency counts from
-//! the scheduled time.
+//! Open-loop latency: records are sent at fixed times, independent of earlier responses. Latency is measured from when
+//! a record was due to be sent, even if it was sent late.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, frames};
 
-/// Time before the measurement, while caches fill and JIT compilers start.
+/// Warm-up time, which lets caches fill and the JIT compiler run before the measurement starts.
 const WARM_UP_MS: u64 = 1000;
 
-/// A load: `rate` records of 1 KiB per second into one partition, with acks=all.
+/// A produce workload: `rate` records per second, 1 KiB each, sent to one partition with acks=all.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace<'a> {
     pub topic: &'a str,

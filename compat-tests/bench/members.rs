@@ -28,8 +28,9 @@ const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x06joined\xff\xff\xff\xff";
 /// Session timeout, long enough that no member expires between its heartbeats.
 const SESSION_MS: i32 = 300_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Combined heartbeat rate of all members while their group forms. Members learn of a rebalance from a heartbeat, so a
-/// fixed interval per member would dominate the time measured for a small group.
+/// Combined heartbeat rate of all members while their group forms: the smaller the group, the shorter the interval. A
+/// member learns of a rebalance only at its next heartbeat. With a fixed interval, that wait would dominate the time
+/// measured for a small group.
 const HEARTBEATS_PER_SECOND: f64 = 5000.0;
 
 /// A group member. Several members may share a connection.

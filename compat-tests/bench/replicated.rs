@@ -38,7 +38,8 @@ impl Three {
         self.tool("tool", plan, sheet)
     }
 
-    /// Measures the throughput of producers and consumers. Each leader has its own client.
+    /// Measures the throughput of producers and consumers. One client per node handles the partitions that the node
+    /// leads.
     fn load(&self, topic: &str, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
         let led = self.create(topic, 12)?;
         let share = (plan.mib << 20) / led.len() as u64;

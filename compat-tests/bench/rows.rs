@@ -24,11 +24,11 @@ const A_TENTH: Aim = Aim::AtMost(0.1);
 const A_TWENTIETH: Aim = Aim::AtMost(0.05);
 /// Number of clients in rows with many clients.
 const MANY: usize = 32;
-/// Number of transactional producers in the row that has more than one.
+/// Number of transactional producers in the measurement of concurrent transactions.
 const TRANSACTIONAL: i32 = 8;
 pub const GIB: f64 = (1u64 << 30) as f64;
 
-/// Amounts of data and time for each row.
+/// Sizes and durations of the workloads.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     pub rounds: u64,
@@ -231,7 +231,7 @@ fn one(it: &Running, row: Row, plan: &Plan, round: &str, sheet: &mut Sheet) -> R
         Row::One | Row::Twelve => load(it, &topic, partitions, plan.mib << 20, sheet)?,
         Row::Slow => percentiles(it, &topic, 1000, plan.seconds, sheet)?,
         Row::Fast => percentiles(it, &topic, 20_000, plan.seconds, sheet)?,
-        // This row generates its own load, because it may be the only one selected.
+        // Generate load here, so that "memory after load" is meaningful even if no other row is selected.
         Row::Memory => memory_load(it, plan, &topic, has_topics)?,
         Row::Tls | Row::Start | Row::Groups | Row::Offsets | Row::Compaction | Row::Replicated | Row::Wide => (),
         Row::Throttled => {
@@ -378,7 +378,8 @@ fn small_groups(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet
     Ok(())
 }
 
-/// Measures startup time: with an empty directory, and with many partitions after SIGTERM and after SIGKILL.
+/// Measures the first start on an empty directory, then two restarts with many partitions: one after SIGTERM and one
+/// after SIGKILL.
 fn starts(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> Result<()> {
     let millis = |took: Duration| took.as_secs_f64() * 1000.0;
     let running = Site::new(contender, dir, &[])?.start()?;
@@ -407,7 +408,8 @@ fn starts(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> R
     Ok(())
 }
 
-/// Returns the time from the start of the process until every partition returns its log end offset.
+/// Returns the time from the start of the process until ListOffsets returns the expected end offset for every
+/// partition.
 fn served(running: &Running, topics: &[String]) -> Result<Duration> {
     let patience = Stopwatch::start();
     let mut connection = Connection::open(&running.address())?;

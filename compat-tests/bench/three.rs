@@ -61,8 +61,8 @@ impl Three {
         Ok(three)
     }
 
-    /// Starts all stopped nodes in parallel: starting a node blocks until it responds, and no node responds until a
-    /// majority of the cluster is running.
+    /// Starts all stopped nodes and waits until they respond. They must start in parallel, because no node responds
+    /// until a majority is running.
     ///
     /// # Errors
     /// A node does not start.
@@ -171,7 +171,8 @@ impl Three {
         Ok(serving.into_values().all(|it| it))
     }
 
-    /// Runs `act` for each node in `works` in parallel, passing the node's address and its value in `works`.
+    /// Runs `act` in parallel for each entry of `works`, which is keyed by node id. `act` gets the node's address and
+    /// the entry's value.
     ///
     /// # Errors
     /// `act` fails for a node.

@@ -1,4 +1,4 @@
-//! Latency of a quiet client while another client is constantly throttled by its quota.
+//! Latency of a quiet (low-traffic) client while another client is constantly throttled for exceeding its quota.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -12,9 +12,9 @@ use crate::raw::{Connection, batch, frames, split_batches};
 
 /// Size of a record's value.
 pub const RECORD: usize = 1024;
-/// Same as the Java producer's `max.in.flight.requests.per.connection`.
+/// Default of the Java producer's `max.in.flight.requests.per.connection`.
 const IN_FLIGHT: usize = 5;
-/// Same as the Java consumer's `max.partition.fetch.bytes`.
+/// Default of the Java consumer's `max.partition.fetch.bytes`.
 const PARTITION_MAX: i32 = 1 << 20;
 
 /// Returns a batch of `records` records with random, incompressible values.

@@ -1,5 +1,5 @@
-//! Clusters of three nodes with thousands of partitions and replication factor 3: how long it takes to start, to fail
-//! over, and to get a restarted node back in sync.
+//! Clusters of three nodes with many partitions and replication factor 3: how long it takes to start, to fail over, and
+//! to get a restarted node back in sync.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,7 +19,7 @@ use crate::raw::{Connection, admin};
 
 /// Number of partitions of each `wide-N` topic.
 const EACH: i32 = 100;
-/// The topic `large` has the total partition count of the `wide-N` topics, multiplied by this factor.
+/// The topic `large` has `LARGE` times as many partitions as all `wide-N` topics together.
 const LARGE: i32 = 4;
 const LED_AGAIN: Aim = Aim::NoMoreAndUnder(5000.0);
 const DECIDES_AGAIN: Aim = Aim::NoMoreAndUnder(2000.0);
@@ -108,8 +108,8 @@ fn wait_led(cluster: &Three, topics: Topics) -> Result<()> {
     })
 }
 
-/// Waits until all nodes lead similar numbers of partitions. A restarted node gets its leaderships back only through
-/// an election of the preferred leaders.
+/// Triggers preferred leader elections until every node leads at least half its fair share of the partitions. A
+/// restarted node does not regain leadership without such an election.
 fn lead_evenly(cluster: &Three, topics: Topics) -> Result<()> {
     let preferred = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
     wait_until(cluster, topics, |found| {

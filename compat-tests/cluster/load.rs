@@ -43,7 +43,7 @@ struct Acknowledged {
 
 /// Effect of a failure on the producer.
 pub struct Resumed {
-    /// Time from when the broker was killed until the record with the longest wait was acknowledged.
+    /// Time from the kill to the acknowledgement of the record that waited longest.
     pub after: Duration,
     /// The longest time that a record waited for its acknowledgement.
     pub longest: Duration,
@@ -112,7 +112,8 @@ impl Load {
         Ok((at(50)?, at(99)?))
     }
 
-    /// Waits until a record that is sent after this call is acknowledged. Returns the longest wait since `killed`.
+    /// Waits until a new record has been sent and acknowledged. Returns the timings of the slowest record acknowledged
+    /// since `killed`, which is a time from [`Load::now`].
     ///
     /// # Errors
     /// No record is acknowledged within the time limit.
@@ -138,7 +139,7 @@ impl Load {
     /// A record was lost, duplicated or reordered.
     pub fn finish(self) -> Result<Totals> {
         self.shared.stop.store(true, Ordering::Relaxed);
-        let panicked = |_| anyhow!("a thread of the load panicked");
+        let panicked = |_| anyhow!("the producer or consumer thread panicked");
         let produced = self.producer.join().map_err(panicked)?;
         let acknowledged = self.shared.acknowledged().len() as u64;
         self.shared.total.store(acknowledged, Ordering::Relaxed);

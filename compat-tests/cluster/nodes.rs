@@ -68,7 +68,7 @@ impl Nodes {
     }
 
     /// # Errors
-    /// A node has exited; the error has the end of its log.
+    /// A node has exited; the error includes the last lines of that node's log.
     pub fn still_run(&self) -> Result<()> {
         self.0.iter().try_for_each(|node| node.process().as_ref().map_or(Ok(()), Process::ensure_running))
     }
@@ -110,7 +110,7 @@ impl Node {
         std::fs::write(self.properties(), text)?;
         let mut format = Command::new(paths::ottla()?);
         format.args(["format", "--ignore-formatted", "-t", CLUSTER_ID, "-c"]).arg(self.properties());
-        let output = format.output().context("ottla cannot be run")?;
+        let output = format.output().context("cannot run `ottla format`")?;
         ensure!(output.status.success(), "cannot format node {id}: {}", String::from_utf8_lossy(&output.stderr).trim());
         Ok(())
     }

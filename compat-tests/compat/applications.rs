@@ -11,8 +11,8 @@ mod word_count;
 use super::Entry;
 use super::options::Options;
 
-/// Returns the checks. Those that are slow or need other libraries run only with `--all`, or if a requested
-/// name contains "application".
+/// Returns the checks. Those that are slow or need extra libraries are included only with `--all`, or if a name filter
+/// on the command line contains "application".
 pub fn entries(options: &Options) -> Vec<Entry> {
     let mut entries = vec![
         Entry::isolated("application Kafka Streams under kills", word_count::run),

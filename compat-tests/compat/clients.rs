@@ -1,5 +1,5 @@
-//! Runs common client libraries through the same short scenarios. Their results are compared with what the broker
-//! stored.
+//! Runs common client libraries through the same short scenarios. Then checks that the broker has stored what each
+//! scenario expects.
 
 mod expected_records;
 mod group;
@@ -57,7 +57,7 @@ pub fn entries(options: &Options) -> Vec<Entry> {
 /// Writes the matrix of clients and scenarios into `docs/compatibility.md`.
 ///
 /// # Errors
-/// The run left out a part of the matrix.
+/// The run did not cover all clients and scenarios.
 pub fn write_page(date: &str) -> Result<()> {
     let outcomes = OUTCOMES.lock().unwrap_or_else(PoisonError::into_inner);
     page::replace("clients", &matrix::markdown(date, &outcomes)?)
@@ -136,7 +136,8 @@ fn reconnect(harness: &Harness, client: &Client, topic: &str, folder: &Path) -> 
     broker.stop().map(drop)
 }
 
-/// Runs a scenario in which the client authenticates with SASL or with its certificate. Both sides verify each other.
+/// Runs a scenario in which the client authenticates with SASL or with its certificate. The client also verifies the
+/// broker's certificate.
 fn authenticate(harness: &Harness, client: &Client, scenario: &str, topic: &str, folder: &Path) -> Result<()> {
     let login = if scenario == "mtls" { Login::Certificate } else { Login::Password };
     let secure = SecureNode::new(folder, Layout::default(), login)?;

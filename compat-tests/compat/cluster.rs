@@ -1,6 +1,6 @@
-//! Groups in a cluster of three nodes. With one replica of `__consumer_offsets`, a dead node stops the groups whose
-//! offsets it holds; with three replicas, all groups continue. The replication factor is raised from one to three while
-//! the groups commit.
+//! Checks consumer groups in a three-node cluster. If `__consumer_offsets` has one replica, killing a node stalls the
+//! groups that it coordinates. With three replicas, all groups continue. The replication factor is raised from one to
+//! three while the groups commit.
 
 mod far_apart;
 mod new_topics;
@@ -40,7 +40,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const IDLE_TIME: Duration = Duration::from_secs(3);
 const COORDINATOR_NOT_AVAILABLE: i16 = 15;
 
-/// Name suffix of the checks whose nodes encrypt their connections and log in to each other.
+/// Name suffix of the checks whose nodes encrypt their connections and authenticate to each other.
 const SECURE: &str = "with TLS and logins";
 
 pub fn entries(options: &Options) -> Vec<Entry> {
@@ -110,8 +110,8 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
     }
     nodes.check_health()?;
     for (at, id) in ids.into_iter().enumerate() {
-        // With Apache Kafka, shut down only the first node gracefully, and kill the others. A controlled shutdown needs
-        // a majority of the controllers, and waits five minutes if there is none.
+        // With Apache Kafka, shut down only the first node gracefully, and kill the others. Stopping a second node
+        // leaves the controllers without a majority, and a controlled shutdown then waits five minutes.
         if kind == Kind::Ottla || at == 0 {
             nodes.terminate(id)?;
         } else {
@@ -238,7 +238,7 @@ impl ClusterTest<'_> {
         Ok(())
     }
 
-    /// Returns the leader of the partition with a group's offsets.
+    /// Returns a group's coordinator: the leader of its `__consumer_offsets` partition.
     fn leader(&self, all: &Partitions, group: usize) -> Result<i32> {
         let partition = self.timelines.get(group).context("no such group")?.partition;
         Ok(all.get(&(OFFSETS.0.to_owned(), partition)).context("no such partition")?.leader)

@@ -47,8 +47,8 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     prepare(&brokers, &folder)?;
     let console = metrics::addresses(&cluster)?.into_iter().next().context("no node has a console")?;
     let worked = browse(&console, "work")?;
-    // Create two topics of 5,000 partitions: the controller writes at most 10,000 records per request, and needs one
-    // for the topic as well as one per partition.
+    // Split the 10,000 partitions over two topics. A single topic would need 10,001 metadata records, and the
+    // controller writes at most 10,000 per request.
     for topic in ["wide-0", "wide-1"] {
         let create = ["topic", "create", topic, "--partitions", "5000", "--replication-factor", "1"];
         programs::ottla(&[&create[..], &["--bootstrap-server", &brokers]].concat(), b"")?.ok()?;
@@ -96,7 +96,7 @@ fn prepare(brokers: &str, folder: &Path) -> Result<()> {
     lose_member(brokers, folder)
 }
 
-/// Writes records of a transaction that no coordinator knows.
+/// Creates a hanging transaction by writing transactional records without involving a coordinator.
 fn write_hanging(brokers: &str) -> Result<()> {
     let producer = Transactional::new("payments", PRODUCER_ID, 0);
     // Backdate the records by an hour: old enough for the transaction to count as hanging, but within retention.
@@ -115,7 +115,7 @@ fn write_hanging(brokers: &str) -> Result<()> {
     Ok(())
 }
 
-/// Starts a member of a group, kills it once it has read records, and waits until the group has noticed.
+/// Starts a member of a group, kills it once it has committed an offset, and waits until the group is empty.
 fn lose_member(brokers: &str, folder: &Path) -> Result<()> {
     let output = folder.join("member.log");
     let mut member = Command::new("kcat");

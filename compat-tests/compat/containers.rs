@@ -19,7 +19,7 @@ use podman::Podman;
 
 /// How long to wait for a container, or for a compose file's cluster, to become ready.
 const LIMIT: Duration = Duration::from_secs(60);
-/// The startup time, from container start until clients are served, that the fastest of three starts must meet.
+/// Time limit from starting a container until it serves clients. Only the fastest of three starts must meet it.
 const START_LIMIT: Duration = Duration::from_millis(100);
 
 const JAVA: &[(&str, &str)] = &[

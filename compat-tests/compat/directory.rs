@@ -113,8 +113,8 @@ fn writer_and_reader(name: &str) -> (Kind, Kind) {
 }
 
 /// Writes the initial data. It covers topics with and without configs, every codec, keys, headers, tombstones, an
-/// idempotent Java producer, several segments and a deleted topic. Records are deleted only before a clean shutdown:
-/// Apache Kafka checkpoints log start offsets once a minute, and loses more recent changes to them when killed.
+/// idempotent Java producer, several segments and a deleted topic. DeleteRecords is sent only if the shutdown will be
+/// clean. Apache Kafka checkpoints log start offsets once a minute, so a kill could undo the deletion.
 fn write_first(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
     let node_id = broker.node().layout().node_id.to_string();
     create(harness, broker, "plain", &["--partitions", "3"])?;
@@ -234,7 +234,7 @@ fn same(before: &str, after: &str, when: &str) -> Result<()> {
     };
     let (before, after) = (kept(before), kept(after));
     if before != after {
-        bail!("{when} the state differs (-: before, +: after)\n{}", difference(&before, &after));
+        bail!("the state differs {when} (-: before, +: after)\n{}", difference(&before, &after));
     }
     Ok(())
 }

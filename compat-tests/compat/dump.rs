@@ -8,8 +8,8 @@ use crate::kit::Tools;
 use crate::kit::dump_log::{self, Compacted};
 
 /// Checks logs, snapshots and the metadata log, and returns the number of files. Indexes are checked only after a clean
-/// shutdown, because both Ottla and Kafka preallocate them while running. Offset gaps are allowed in partitions that
-/// the directories' cleaner checkpoints list as compacted.
+/// shutdown, because both Ottla and Kafka preallocate them while running. A partition may have offset gaps if a cleaner
+/// checkpoint shows that it was compacted.
 pub fn dump(tools: &Tools, log_dirs: &[PathBuf], clean: bool) -> Result<usize> {
     let (mut logs, mut indexes, mut metadata) = (Vec::new(), Vec::new(), Vec::new());
     for dir in log_dirs {

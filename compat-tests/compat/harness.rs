@@ -31,12 +31,12 @@ pub struct Target {
     /// The paths, addresses and ports of this target, each with the placeholder that replaces it in compared output.
     pub local: Vec<(String, String)>,
     broker: Option<Broker>,
-    /// Set for a cluster of three nodes. `address` then has the addresses of all of them.
+    /// The cluster, if the target has three nodes. In that case `address` lists all three.
     pub cluster: Option<Mutex<Cluster>>,
 }
 
 impl Target {
-    /// Returns the path of the log directories without the `-N` suffix, if the harness started the broker.
+    /// Returns the common prefix of the log directories (`PREFIX-0`, `PREFIX-1`), if the harness started the broker.
     pub fn log_dir_prefix(&self) -> Option<String> {
         let first = self.broker.as_ref()?.node().log_dirs().into_iter().next()?;
         first.to_str()?.strip_suffix("-0").map(str::to_owned)
@@ -112,8 +112,8 @@ impl Harness {
         })
     }
 
-    /// Runs `check` on a judged broker with this layout. One broker is started per name; with `--address`, the running
-    /// broker is used as it is.
+    /// Runs `check` on a judged broker with this layout. Checks that pass the same `name` share one broker. With
+    /// `--address`, the broker at that address is used and `layout` is ignored.
     pub fn with_broker<T>(
         &self,
         name: &'static str,

@@ -51,7 +51,7 @@ fn round_trip(harness: &Harness, name: &str) -> Result<String> {
     for n in 0..500 {
         let value = if n % 50 == 0 { String::new() } else { format!("value {n} {}", "compressible ".repeat(n % 20)) };
         writeln!(input, "key-{n}\t{value}")?;
-        // Without -Z, kcat sends an empty value as empty, not as null, so expect its length to be 0, not -1.
+        // Expect length 0 for an empty value: kcat would send it as null (length -1) only with -Z.
         writeln!(expected, "2 {n} key-{n}={value} a=1,b=two {}", value.len())?;
     }
     let options = ["-p", "2", "-K", "\t", "-H", "a=1", "-H", "b=two", "-z", codec, "-X", "batch.num.messages=100"];
@@ -62,7 +62,7 @@ fn round_trip(harness: &Harness, name: &str) -> Result<String> {
     Ok(String::new())
 }
 
-/// Checks null keys and null values (tombstones) next to empty ones.
+/// Checks that null keys and null values (tombstones) are preserved, and that an empty value does not become null.
 fn nulls_and_tombstones(harness: &Harness, _: &str) -> Result<String> {
     let address = &harness.judged()?.address;
     produce(address, "k-null", &["-p", "0", "-K", "\t", "-Z"], "gone\t\n\tvalue\n\t\n")?;
@@ -98,7 +98,7 @@ fn large(harness: &Harness, name: &str) -> Result<String> {
                 .ok()?;
         if text != expected {
             let at = text.bytes().zip(expected.bytes()).take_while(|(read, written)| read == written).count();
-            bail!("with {small} the output differs at byte {at}: it has {} of {} bytes", text.len(), expected.len());
+            bail!("{small}: the output differs at byte {at}: got {} bytes, expected {}", text.len(), expected.len());
         }
     }
     Ok(String::new())

@@ -15,7 +15,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     is_selected(options).then(|| Entry::isolated("kerberos logins", logins)).into_iter().collect()
 }
 
-/// Returns true if the Kerberos checks are selected. `cargo x compat` uses the same rule to build with `gssapi`.
+/// Returns true if the Kerberos checks are selected. `cargo x compat` enables the `gssapi` feature under the same
+/// condition.
 pub fn is_selected(options: &Options) -> bool {
     options.all || options.names.iter().any(|name| name.contains("kerberos"))
 }

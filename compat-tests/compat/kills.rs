@@ -1,4 +1,4 @@
-//! A cluster of three nodes, which are killed and restarted one at a time while clients run.
+//! Kills and restarts the nodes of a three-node cluster, one at a time, while clients run.
 
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -19,7 +19,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// passes the node's NOT_COORDINATOR error on to the application, and librdkafka's tests count that as a failure.
 const OUTAGE: Duration = Duration::from_secs(3);
 
-/// Starts three nodes, which create topics on first use.
+/// Starts three nodes with auto topic creation enabled.
 ///
 /// # Errors
 /// A node does not start.
@@ -38,7 +38,7 @@ pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
 /// kills.
 ///
 /// # Errors
-/// `work` fails, a node does not start again, or one has panicked.
+/// `work` fails, or a node panics or does not restart.
 pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Send) -> Result<(T, usize)> {
     let (ended, wait) = channel::<()>();
     let mut rng = Rng::new(now_ms());

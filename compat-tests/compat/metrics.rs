@@ -1,5 +1,5 @@
-//! The metrics of a cluster: the lag of a group equals the one that `kafka-consumer-groups` shows, and the metrics that
-//! a Java client pushes are exported too.
+//! Checks a cluster's metrics. The exported consumer lag must match the output of `kafka-consumer-groups`. Metrics
+//! pushed by a Java client (KIP-714) must be exported too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

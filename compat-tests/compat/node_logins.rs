@@ -1,5 +1,5 @@
-//! Three nodes that log in to each other with OAuth tokens or Kerberos tickets, which are refreshed while records are
-//! replicated. The producer logs in the same way.
+//! Checks that three nodes and a producer can authenticate with OAuth tokens or Kerberos tickets. While records are
+//! replicated, the nodes have to refresh their tokens (OAuth) or re-authenticate (Kerberos).
 
 use anyhow::{Context, Result, ensure};
 
@@ -49,9 +49,9 @@ fn with_tickets(harness: &Harness, name: &str) -> Result<String> {
     Ok(String::new())
 }
 
-/// Starts a cluster in which all connections between nodes need a login, and lets it replicate records for a while.
-/// `logins` are properties that get a listener and mechanism prefix; `common` are node-wide properties. The producer
-/// gets both.
+/// Starts a cluster that uses SASL on all connections between nodes, and lets it replicate records for a while. The
+/// nodes get the `logins` properties with the prefix `listener.name.LISTENER.MECHANISM.`, and the `common` properties
+/// unchanged. The producer gets both sets without a prefix.
 fn replicate(
     harness: &Harness,
     name: &str,

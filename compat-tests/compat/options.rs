@@ -6,7 +6,7 @@ use crate::kit::Kind;
 
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Selects the checks whose names contain one of these. Empty selects all.
+    /// Name filters: a check runs only if its name contains one of them. An empty list matches every name.
     pub names: Vec<String>,
     pub against: Kind,
     /// Address of a running broker to test, instead of starting one.

@@ -1,6 +1,6 @@
-//! Runs ReplicaVerificationTool, which fetches all replicas and compares them. The replicas on three nodes must agree
-//! after records were produced with one node killed, and then with another stopped. The tool must also detect a batch
-//! that was altered on one replica.
+//! Runs ReplicaVerificationTool, which fetches all replicas and compares them. Records are produced to three nodes
+//! while one is killed and restarted, and then another is stopped and restarted. Afterwards the replicas must agree.
+//! The tool must also detect a batch that was altered on one replica.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::rng::Rng;
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 /// Time limit for a restarted node to rejoin the ISR, and for the tool to compare everything.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// Maximum number of runs of the tool, which sometimes loses a replica's fetch response.
+/// Maximum attempts to run the tool. It is run again if it loses a replica's fetch response.
 const ATTEMPTS: usize = 4;
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 /// Topics of this check with their number of partitions.
@@ -54,7 +54,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     test.cluster.kill(c)?;
     test.load("while one is dead")?;
     test.cluster.start_again(c)?;
-    // Node `c` must rejoin the ISR before `a` stops, or the partition that only these two host would have no leader.
+    // Node `c` must rejoin the ISR before `a` stops, or the partition with replicas `c` and `a` would have no leader.
     test.all_in_sync()?;
     test.cluster.stop(a)?;
     test.load("while one is stopped")?;

@@ -31,8 +31,8 @@ pub fn entries() -> Vec<Entry> {
 /// Lowest and highest version by API key.
 pub type Versions = BTreeMap<i16, (i16, i16)>;
 
-/// Checks that each advertised API has Apache Kafka's range of versions: clients use the highest version that both
-/// sides support.
+/// Checks that each advertised API has the same version range as in Apache Kafka, so that clients negotiate the same
+/// version with both.
 fn run(harness: &Harness, _: &str) -> Result<String> {
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);
     let mut faults = Vec::new();

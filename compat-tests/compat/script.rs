@@ -5,8 +5,8 @@
 //! - `transaction ID TOPIC END`: writes a transaction to partition 0. END is `commit`, `abort`, `open`,
 //!   or `hanging` (open, but the partition was never added to the transaction);
 //! - `ottla ARGS`: runs a command of `ottla` against the broker;
-//! - `file NAME TEXT`: writes a file. In later arguments, `{dir}` is its directory and `{data}` is a broker's own
-//!   `log.dirs` without the suffix `-0` or `-1`;
+//! - `file NAME TEXT`: writes a file. In later arguments, `{dir}` stands for the file's directory, and `{data}-0` and
+//!   `{data}-1` for the broker's log directories;
 //! - `save NAME COMMAND`: runs a command and also writes its output to a file;
 //! - `member NAME ARGS`: starts a console consumer that runs in parallel with the following commands;
 //! - `ended NAME`: waits for that consumer to end and returns its output;
@@ -26,10 +26,11 @@ use crate::pause;
 use runner::ScriptRunner;
 pub use runner::sort_isr;
 
-/// Minimum attempts for a read-only command whose outputs differ. Apache Kafka's metadata may be stale, so only a
-/// persistent difference counts.
+/// Minimum number of times a read-only command is run before a difference is reported. Apache Kafka's metadata may be
+/// briefly stale, so only a persistent difference counts.
 const ATTEMPTS: usize = 6;
-/// Minimum time for these attempts: `ottla` is fast enough to use them all up during one GC pause of Apache Kafka.
+/// Minimum time to keep retrying. Otherwise a fast `ottla` command could use up all its attempts during a single GC
+/// pause of Apache Kafka.
 const RETRY_TIME: Duration = Duration::from_secs(10);
 
 /// Runs the script line by line on the broker under test (`judged`) and on Apache Kafka (`reference`). Reports every

@@ -30,7 +30,7 @@ const ISOLATED: &[(&str, &str)] = &[
 /// The script that runs on a node with two log directories.
 const TWO_LOG_DIRS: (&str, &str) = ("tools log-dirs move", include_str!("../scripts/log-dirs-move.txt"));
 
-/// Scripts for brokers with partition verification disabled, so that a transaction can hang.
+/// Scripts that create hanging transactions, and so need `transaction.partition.verification.enable=false`.
 const TRANSACTIONS: &[(&str, &str)] = &[
     ("tools transactions", include_str!("../scripts/transactions.txt")),
     ("ottla txn", include_str!("../scripts/ottla-txn.txt")),

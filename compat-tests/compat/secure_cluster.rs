@@ -1,5 +1,5 @@
-//! Three nodes with the configuration from `docs/security.md` for TLS and logins on all connections. Under load their
-//! certificates are replaced, and the nodes are killed one at a time.
+//! Runs three nodes under load, with TLS and SASL configured as in `docs/security.md`. Meanwhile their certificates are
+//! replaced, and the nodes are killed one at a time.
 
 use std::time::Duration;
 

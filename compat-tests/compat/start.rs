@@ -1,4 +1,4 @@
-//! Startup time: from the start of the process on an empty directory to the response to `kcat -L`.
+//! Measures startup time: from launching a broker with an empty log directory until `kcat -L` succeeds.
 
 use std::time::Duration;
 

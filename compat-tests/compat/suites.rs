@@ -25,7 +25,7 @@ use table::{Row, Verdict};
 const SUITES: &[&dyn Suite] =
     &[&rust_rdkafka::RustRdkafka, &kgo::Kgo, &librdkafka::CLASSIC, &librdkafka::CONSUMER, &librdkafka::CLUSTER];
 
-/// A test that is known to fail runs by default only if its time limit is at most this.
+/// A test that is known to fail is left out by default if its time limit exceeds this duration.
 const SHORT: Duration = Duration::from_secs(60);
 
 /// The checks that also run on three nodes while one node is killed every 10 seconds.
@@ -70,7 +70,7 @@ trait Suite: Sync {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Outcome {
     Passed,
-    /// Counts as not passed: tests are skipped if the broker does not advertise a feature.
+    /// A skip does not count as a pass, because suites skip tests of features that the broker does not advertise.
     Skipped,
     Failed,
 }
@@ -110,8 +110,8 @@ pub fn entries(options: &Options) -> Result<Vec<Entry>> {
     Ok(entries)
 }
 
-/// Returns true if the test is selected. A test that is known to fail may take its whole time limit, so such tests with
-/// a long limit run only with `--all` or against Apache Kafka.
+/// Returns true if the test should run. A test that is known to fail may hang until its time limit. If that limit
+/// exceeds [`SHORT`], the test runs only with `--all` or against Apache Kafka.
 fn is_selected(row: &Row, options: &Options) -> bool {
     match row.verdict {
         Verdict::Pass | Verdict::Racy => true,
@@ -121,8 +121,7 @@ fn is_selected(row: &Row, options: &Options) -> bool {
     }
 }
 
-/// Returns the port of the listener on which the clients of a suite log in. The port is cached, because several checks
-/// share the broker.
+/// Returns the port of a suite's SASL listener. The port is cached, because several checks share the broker.
 fn login_port(suite: &'static str) -> u16 {
     static PORTS: Mutex<BTreeMap<&str, u16>> = Mutex::new(BTreeMap::new());
     let mut ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);

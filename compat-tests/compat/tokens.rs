@@ -58,7 +58,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         "no login error for the expired token: {refused:?}"
     );
     let described = tokens(&alice, &["--describe", "--owner-principal", "User:alice"])?.ok()?;
-    ensure!(!described.contains(id), "the expired token is still described\n{described}");
+    ensure!(!described.contains(id), "the expired token is still listed\n{described}");
     run_ottla(&secure.address, &alice)?;
     broker.stop()?;
     Ok(String::new())

@@ -1,5 +1,5 @@
-//! `cargo x crash --cluster`: failures of nodes in a cluster of three under load. No acknowledged record may be lost,
-//! duplicated or moved to a different offset. The output shows how long each partition was unavailable.
+//! `cargo x crash --cluster`: injects node failures into a three-node cluster under load. No acknowledged record may be
+//! lost, duplicated or moved to a different offset. The output shows how long each partition was unavailable.
 
 mod choice;
 mod consumer;
@@ -70,7 +70,7 @@ struct Cluster<'a> {
     progress: Vec<Arc<AtomicU64>>,
     /// Small disk mounted over node 1's log directory, in rounds with a full disk.
     disk: Option<SmallDisk>,
-    /// Disks under the nodes' log directories, by node id, in rounds with power cuts.
+    /// The disk that holds each node's log directory, by node id. Empty unless the rounds cut the power.
     disks: BTreeMap<i32, Disk>,
     figures: Figures,
     /// Topics whose replicas are compared on all nodes at the end.
@@ -245,7 +245,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Connects to any running node except `not`.
+    /// Connects to any running node except the one whose id is `not`. Pass 0 to allow all nodes.
     fn connect_except(&self, not: i32) -> Result<Connection> {
         let ids: Vec<i32> = self.nodes.ids().into_iter().filter(|id| *id != not).collect();
         for id in ids {
@@ -259,7 +259,7 @@ impl Cluster<'_> {
         anyhow::bail!("no node other than node {not} accepts a connection")
     }
 
-    /// Waits until the metadata of a node other than `not` satisfies `holds`. Returns that metadata.
+    /// Polls the metadata until `holds` returns true, and returns that metadata. Never asks the node whose id is `not`.
     fn wait_until(&self, what: &str, not: i32, holds: impl Fn(&Partitions) -> bool) -> Result<Partitions> {
         let since = Stopwatch::start();
         let mut connection = None;

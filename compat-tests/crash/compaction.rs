@@ -1,4 +1,5 @@
-//! SIGKILL during compactions: the last value of each key is kept, and files of unfinished compactions are removed.
+//! Kills the broker during compaction. The last value of each key must survive, and the restart must remove the files
+//! that the interrupted compaction left behind.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -25,7 +26,7 @@ pub const CONFIGS: &[(&str, &str)] = &[
     ("min.cleanable.dirty.ratio", "0.01"),
     ("delete.retention.ms", "500"),
 ];
-/// Broker configuration that compacts all the time.
+/// Broker configuration that keeps the log cleaner busy.
 pub const BROKER: &[(&str, &str)] =
     &[("log.cleaner.backoff.ms", "20"), ("log.cleaner.threads", "2"), ("log.segment.delete.delay.ms", "1000")];
 
@@ -82,7 +83,7 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
         ensure!(still.is_empty(), "round {round}: the restart did not remove {still:?}");
         let records = verify(&mut connection, &loads).with_context(|| format!("after round {round}, {hit}"))?;
         let acknowledged: u64 = loads.iter().map(Load::acknowledged).sum();
-        say(&format!("round {round}: {acknowledged} acknowledged, {records} left; killed with {hit}"));
+        say(&format!("round {round}: {acknowledged} acknowledged, {records} left; stage at the kill: {hit}"));
         if round % 10 == 0 {
             running.stop()?;
             say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)])?);
@@ -93,12 +94,12 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
     no_panic(&site)?;
     running.stop()?;
     say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)])?);
-    say(&format!("{rounds} rounds; killed with {hits:?}"));
+    say(&format!("{rounds} rounds; kills by compaction stage: {hits:?}"));
     Ok(())
 }
 
 /// Runs a last round without a kill: batches in flight are sent again, each key must have its last value, and no
-/// unfinished files may remain.
+/// temporary compaction files may remain.
 fn run_last_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) -> Result<()> {
     let stop = AtomicBool::new(false);
     run_loads(loads, &running.address(), &[1; PRODUCERS], &stop, |stop| {
@@ -134,8 +135,8 @@ fn verify(connection: &mut Connection, loads: &[Load]) -> Result<usize> {
     Ok(records)
 }
 
-/// Produces for the duration `least`, then kills the broker when a file of the targeted compaction stage appears. Waits
-/// at most two seconds for such a file.
+/// Kills the broker under load, once the time `least` has passed and a file shows that compaction has reached the stage
+/// `aim`. Waits at most two seconds for such a file.
 fn load_and_kill(
     running: Running,
     loads: &mut [Load],

@@ -10,8 +10,8 @@ use crate::kit::dump_log::{self, Compacted};
 /// Number of files in one call of the tool.
 const AT_ONCE: usize = 50;
 
-/// Runs DumpLogSegments on the log directory. Gaps in the offsets are accepted in partitions that the cleaner's
-/// checkpoint lists, and in the topics given by the parameter `and` (name and partition count).
+/// Runs DumpLogSegments on the log directory. Offset gaps are accepted only in compacted partitions, which are looked
+/// up in the cleaner's checkpoint. The parameter `and` lists further compacted topics (name and partition count).
 ///
 /// # Errors
 /// The tool reports a fault; the error quotes that line of the output.

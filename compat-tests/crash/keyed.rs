@@ -1,4 +1,5 @@
-//! Load on compacted topics. A record's key and value follow from its number, so the last value of each key is known.
+//! Load on compacted topics. Each producer numbers its records and derives their keys and values from those numbers, so
+//! the last value of each key is known.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::rng::Rng;
 
 pub const TOPIC: &str = "keyed";
 pub const PARTITIONS: i32 = 2;
-/// Number of keys of each producer; producers share none.
+/// Number of keys per producer. No two producers share a key.
 const KEYS: u64 = 500;
 /// Timestamp of record 0. A record's timestamp is this plus its number, so even a tombstone, which has no value, can be
 /// identified.
@@ -155,7 +156,7 @@ mod tests {
 
     const ACKNOWLEDGED: u64 = 2000;
 
-    /// Returns a log with these records of producer 0, each at the offset of its number.
+    /// Returns a log with these records of producer 0, with record `n` at offset `n`.
     fn log(numbers: &[u64]) -> Vec<StoredBatch> {
         let how = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
         let one = |n: &u64| {

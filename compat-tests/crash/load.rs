@@ -189,13 +189,14 @@ impl Load {
         self.workload.topic
     }
 
-    /// Forgets acknowledgements at and above `end`, the log end offset after a power cut: these records may be lost.
+    /// Forgets acknowledgements at and above `end`, the log end offset after a power cut, so that losing these records
+    /// does not fail the test.
     pub fn forget_from(&mut self, end: i64) {
         self.acks.retain(|(_, _, base)| *base < end);
     }
 
-    /// Resumes after this producer's last surviving record. `offsets` are the offsets of all its surviving records.
-    /// Nothing is sent again.
+    /// Resumes after this producer's last record that survived a power cut, and discards the pending batches. `offsets`
+    /// lists the offsets of all its surviving records.
     pub fn resume_after(&mut self, offsets: &[i64]) {
         for offset in offsets.iter().skip(usize::try_from(self.acknowledged()).unwrap_or(usize::MAX)) {
             self.acks.push((self.acknowledged(), 1, *offset));

@@ -17,7 +17,7 @@ use crate::rng::Rng;
 /// Longest time between two requests, in milliseconds.
 const MAX_INTERVAL_MS: u64 = 60;
 
-/// A client that requests the moves. Without directories it does nothing.
+/// A client that requests the moves. It requests none if `dirs` is `None`.
 pub struct Moves {
     dirs: Option<Vec<PathBuf>>,
     rng: Rng,
@@ -30,7 +30,7 @@ impl Moves {
         Self { dirs, rng: Rng::new(rng.next_u64()), requested: 0, completed: 0 }
     }
 
-    /// Moves partitions back and forth until the stopwatch shows `after`.
+    /// Moves partitions back and forth until the elapsed time on `watch` reaches `after`.
     pub fn until(&mut self, address: &str, watch: Stopwatch, after: Duration) {
         if let Some(dirs) = self.dirs.clone() {
             // Ignore errors: a broker that is still starting may not respond yet.

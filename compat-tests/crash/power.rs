@@ -36,14 +36,14 @@ const ANCHOR: &str = "anchor";
 /// Additional configuration of the node.
 const KEYS: &[(&str, &str)] = &[("offsets.topic.num.partitions", "2"), ("log.segment.delete.delay.ms", "2000")];
 
-/// Scenario of a round with a power cut.
+/// The scenario that leads up to a round's power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Act {
     /// Load until the power cut.
     Load,
     /// A controlled shutdown, which may be unfinished at the power cut.
     Stop,
-    /// Some seconds without load.
+    /// A few idle seconds, in which the node must flush its rolled segments.
     Rest,
     /// DeleteRecords advances a topic's log start offsets. Then the topic is deleted and recreated.
     Again,
@@ -77,14 +77,14 @@ impl Act {
 
     fn read(text: &str) -> Result<Self> {
         let found = Self::TURNS.into_iter().find(|act| act.text() == text);
-        found.with_context(|| format!("there is no act {text} for one node"))
+        found.with_context(|| format!("--act {text} is not a single-node scenario"))
     }
 }
 
 /// Verifies that power cuts can be simulated here: each file system must really lose unsynced writes.
 pub fn test_file_systems(dir: &Path, rng: &mut Rng) -> Result<()> {
     let kinds = FileSystem::all();
-    ensure!(!kinds.is_empty(), "there is neither mkfs.ext4 nor mkfs.xfs");
+    ensure!(!kinds.is_empty(), "neither mkfs.ext4 nor mkfs.xfs is installed");
     for kind in &kinds {
         disk::test_power_loss(*kind, dir, rng)?;
     }
@@ -114,7 +114,7 @@ fn pause_all_threads(process: &Process) {
 /// Runs `rounds` rounds on the first file system, and a quarter as many on the second. `act` selects one scenario.
 ///
 /// # Errors
-/// A synced record is lost, the log has records that it must not have, or a node does not start.
+/// A synced record is lost, the log has unexpected records, or a node does not start.
 pub fn run_all(contender: Contender, dir: &Path, rounds: u64, act: Option<&str>, rng: &mut Rng) -> Result<()> {
     let acts = act.map(Act::read).transpose()?.map_or(Act::TURNS.to_vec(), |act| vec![act]);
     for (n, kind) in FileSystem::all().into_iter().enumerate() {
@@ -292,8 +292,8 @@ impl Node {
         self.disk.restore(&mut self.rng)
     }
 
-    /// Cuts the power soon after a topic was created again. Checkpoints of the deleted topic must not apply to the
-    /// new one.
+    /// Cuts the power soon after a topic is deleted and recreated. Checkpoints of the deleted topic must not apply to
+    /// the new one.
     fn create_again_and_cut(&mut self, running: Running) -> Result<String> {
         let workload = if self.rng.below(2) == 0 { SYNCED } else { PLAIN };
         let mut connection = Connection::open(&running.address())?;

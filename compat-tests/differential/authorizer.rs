@@ -40,8 +40,8 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
     let mut next = |any: bool| -> Result<String> {
         loop {
             let line = answers.next().context("the JVM has ended")?.with_context(|| process.log_tail())?;
-            // For an `any` question (`authorizeByResourceType`), Kafka also authorizes individual resources. Skip their
-            // audit lines, and return only the answer.
+            // An `any` request calls `authorizeByResourceType`, which may also write audit lines for individual
+            // resources. Skip those lines, and return only the answer.
             if !any || line.starts_with("any ") {
                 return Ok(line);
             }

@@ -16,7 +16,7 @@ use crate::kit::{Kind, Layout, port, stopwatch};
 
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 const HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
-/// JAAS option for the token that Apache Kafka's broker creates for itself.
+/// JAAS option that sets the subject of the token that an Apache Kafka broker creates for its own login.
 const LOGIN: &str = "unsecuredLoginStringClaim_sub=\"broker\"";
 /// The message with which a client acknowledges the server's error challenge (RFC 7628).
 const CONFIRMATION: &[u8] = b"\x01";

@@ -158,7 +158,7 @@ impl Client {
         Ok(connection)
     }
 
-    /// Replaces a port in responses by a placeholder.
+    /// Registers `name` as the placeholder for `port` in recorded responses.
     ///
     /// # Errors
     /// Never in practice: the port is compiled into a regular expression, and a number is always a valid one.
@@ -253,8 +253,8 @@ impl Client {
         Ok(result.ok())
     }
 
-    /// Sends a request in a version that the kafka-protocol crate does not have yet, encoded as in version `layout`.
-    /// Only lines that `keep` accepts are compared.
+    /// Sends a request in a `version` that the kafka-protocol crate does not support yet. The body is encoded with the
+    /// older version given by `layout`. Only the response lines that `keep` accepts are recorded.
     ///
     /// # Errors
     /// The same as for [`Client::send`], or Kafka's schemas cannot be fetched.
@@ -366,8 +366,7 @@ impl Client {
         Ok(())
     }
 
-    /// Sends a request that has no response, then ApiVersions on the same connection to see whether the connection is
-    /// still open.
+    /// Sends a request that expects no response. Then sends ApiVersions to check whether the connection is still open.
     ///
     /// # Errors
     /// The broker does not accept the connection.
@@ -425,7 +424,7 @@ impl Client {
         }
     }
 
-    /// Creates topics without recording a step, and waits until the broker has applied them.
+    /// Creates topics without recording a step, and waits until they are in the broker's metadata.
     ///
     /// # Errors
     /// The broker rejects a topic.
@@ -462,7 +461,8 @@ impl Client {
             MetadataRequest::default().with_topics(Some(vec![requested])).with_allow_auto_topic_creation(false);
         let response = self.call(12, &request)?;
         let id = response.topics.first().map_or(Uuid::nil(), |topic| topic.topic_id);
-        // Assign the placeholder that stands for this id in recorded responses now, so it is the same for both brokers.
+        // Register the id with the normalizer now. Placeholders are numbered in order of first appearance, and the
+        // topic must get the same number for both brokers.
         self.normalizer.normalize(&id.to_string());
         Ok(id)
     }

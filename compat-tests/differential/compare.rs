@@ -9,15 +9,16 @@ use super::client::Step;
 use super::differences::{Difference, LISTED};
 use crate::kit::Kind;
 
-/// Label prefixes of the scripts that run separately: those for three-node clusters and for the controller listener.
+/// Step label prefixes of the scripts that run separately from the main script. `three:` and `trouble:` use a
+/// three-node cluster, and `controller:` uses the controller listener.
 const OWN_SCRIPTS: [&str; 3] = ["three:", "trouble:", "controller:"];
 
 /// Maximum number of distinct differences that are printed.
 const PRINTED: usize = 400;
 
-/// Compares two runs of a script. Each line that only one side has must match an entry of [`LISTED`], and each entry
-/// for this script must match a line. `expected` comes from Apache Kafka, and `actual` from `judged`, the broker under
-/// test.
+/// Compares two runs of a script: `expected` on Apache Kafka, and `actual` on the broker under test (`judged`). A line
+/// that occurs in only one run must match an entry of [`LISTED`]. If Ottla is under test, every entry that applies to
+/// the script must also match at least one line.
 ///
 /// # Errors
 /// There are unlisted differences or unused entries; the error lists them.

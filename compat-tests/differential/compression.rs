@@ -1,4 +1,5 @@
-//! Compressed records as various encoders write them, and malformed ones. Ottla must accept exactly what Java can read.
+//! Produce requests with compressed records, both valid and malformed. Ottla must accept exactly the payloads that
+//! Apache Kafka can decompress.
 
 use std::io::Write;
 

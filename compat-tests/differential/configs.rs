@@ -193,8 +193,8 @@ const CHANGES: &[(i8, &str, &str, i8, Option<&str>)] = &[
     (4, "7", "leader.replication.throttled.rate", 0, Some("1000")),
     (4, "7", "leader.replication.throttled.rate", 0, Some("-1")),
     (4, "7", "metric.reporters", 2, Some("x.Y")),
-    // Ottla accepts the unknown class above and Apache Kafka does not, so delete the key to make their configurations
-    // equal again.
+    // Ottla accepts the unknown class above, but Apache Kafka rejects it. Delete the key so that both brokers have the
+    // same configuration again.
     (4, "7", "metric.reporters", 1, None),
     (4, "7", "num.network.threads", 0, Some("4")),
     (4, "7", "num.network.threads", 0, Some("x")),

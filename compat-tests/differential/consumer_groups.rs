@@ -31,11 +31,11 @@ pub fn run(client: &mut Client) -> Result<()> {
     list_groups(client)
 }
 
-/// Runs the parts that write the same records to `__consumer_offsets` every time.
+/// Runs only the reproducible scenarios: those that write the same records to `__consumer_offsets` on every run.
 pub fn run_reproducible(client: &mut Client) -> Result<()> {
     client.create(&[topic(TOPIC, 4), topic(OTHER, 2)])?;
-    // Transcripts replace random ids with placeholders. Look up the topic ids now, so that they get the same
-    // placeholders for Ottla and Apache Kafka.
+    // Recorded responses have numbered placeholders instead of random ids. Look up the topic ids now, so that each
+    // topic gets the same number for Ottla and Apache Kafka.
     client.id(TOPIC)?;
     client.id(OTHER)?;
     rejected(client)?;
@@ -226,7 +226,7 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
         send_version(client, label, version, request)?;
     }
     describe(client, "of two topics", group)?;
-    // DescribeGroups is for classic groups only, so compare how the brokers respond for a consumer group.
+    // Send DescribeGroups for this consumer group, although that API supports only classic groups.
     for version in [5, 6] {
         client.send(
             "a consumer group",

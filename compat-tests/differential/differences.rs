@@ -10,17 +10,19 @@ pub struct Difference {
     pub reason: &'static str,
 }
 
-/// The differences. An entry that matches nothing fails the check.
+/// The known differences. The check fails if an entry no longer matches any line.
 pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^trouble: Heartbeat v4 .*, in trouble$",
         line: r"^error_code",
-        reason: "A heartbeat writes nothing, so it succeeds even while offset commits time out; Apache Kafka returns COORDINATOR_NOT_AVAILABLE.",
+        reason: "Ottla accepts heartbeats even while offset commits time out, since a heartbeat writes nothing; Apache \
+                 Kafka returns COORDINATOR_NOT_AVAILABLE.",
     },
     Difference {
         step: r"^lifecycle: (Produce v9 the producer of the old topic (continues|starts at sequence 0)|Fetch v12 recreated and written, .*|DescribeProducers v0 life .*)$",
         line: r"error_code|base_offset|sequence",
-        reason: "A partition without records requires a producer to start at sequence 0, as Apache Kafka will (KAFKA-15591); until then Kafka accepts any sequence.",
+        reason: "Ottla requires a producer to start at sequence 0 if the partition has never had a record; Apache \
+                 Kafka still accepts any sequence (KAFKA-15591).",
     },
     Difference {
         step: r"^headers: Metadata 1 with a list of length -2$",
@@ -40,7 +42,8 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"Metadata v[0-9]+ (auto-created|by id with another name)$",
         line: r"^topics\[0\]\.(error_code|topic_id|partitions)",
-        reason: "An auto-created topic is in the response already; Apache Kafka returns UNKNOWN_TOPIC_OR_PARTITION first.",
+        reason: "Ottla includes an auto-created topic in the first response; Apache Kafka initially returns \
+                 UNKNOWN_TOPIC_OR_PARTITION.",
     },
     Difference {
         step: r"Produce v9 ",
@@ -50,7 +53,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"Fetch v[0-9]+ (partition )?max ",
         line: r"bytes of an incomplete one$",
-        reason: "Responses end with a complete batch, since clients cannot use an incomplete one.",
+        reason: "Ottla never ends a response with an incomplete batch, since clients cannot use one.",
     },
     Difference {
         step: r"Fetch v[0-9]+ (partition )?max -1$",
@@ -70,7 +73,8 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"after deletions many segments, time",
         line: r"",
-        reason: "Deleted records do not hide later ones; Apache Kafka finds no offset while a segment below the log start offset is not yet removed.",
+        reason: "After DeleteRecords, Ottla finds the remaining records by timestamp; Apache Kafka finds no offset \
+                 until it has removed the segments below the log start offset.",
     },
     Difference {
         step: r"DescribeTopicPartitions v0 (limit [0-9-]+ empty name|one of each)$",
@@ -95,7 +99,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"IncrementalAlterConfigs v. (validate only )?4 7 metric\.reporters 2 ",
         line: r"error_(code|message)",
-        reason: "Ottla cannot load Java classes.",
+        reason: "Ottla loads no Java classes, so it accepts an unknown reporter class; Apache Kafka rejects it.",
     },
     Difference {
         step: r"^groups: FindCoordinator v[1-6] (no such kind|below)$",
@@ -110,12 +114,14 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^groups: OffsetFetch v1 in-stable None$",
         line: r"",
-        reason: "A null list requests all topics, as in v2 and later; Apache Kafka closes the connection in v1.",
+        reason: "Ottla treats a null topic list as all topics, as in v2 and later; Apache Kafka closes the connection \
+                 in v1.",
     },
     Difference {
         step: r"^three: UpdateFeatures v[12] the quorum kind ",
         line: r"",
-        reason: "A static quorum cannot be upgraded to a dynamic one, whose voters are in the metadata log (KIP-1186).",
+        reason: "Ottla cannot upgrade a static quorum to a dynamic one, which stores its voters in the metadata log \
+                 (KIP-1186).",
     },
     Difference {
         step: r"^controller: FetchSnapshot v[01] (one that|another|an epoch)",
@@ -125,13 +131,14 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^controller: DescribeCluster v0 endpoints 1$",
         line: r"error_code",
-        reason: "A controller returns MISMATCHED_ENDPOINT_TYPE to a request for brokers even in v0, which has no endpoint type; Apache Kafka \
-                 returns INVALID_REQUEST.",
+        reason: "DescribeCluster v0 has no endpoint type and always asks for brokers. Ottla's controller returns \
+                 MISMATCHED_ENDPOINT_TYPE, as in later versions; Apache Kafka returns INVALID_REQUEST.",
     },
     Difference {
         step: r"^controller: Fetch v1[3-7] (below zero|without an? |an epoch |a last epoch |far after )",
         line: r"",
-        reason: "For an offset or epoch of the metadata log that is negative or too large, the response has the diverging epoch or a leader epoch \
-                 error; Apache Kafka returns INVALID_REQUEST, a log start offset of 0 with errors, and endpoints only from Fetch v17 on.",
+        reason: "If the fetch offset or an epoch is negative or too large, Ottla returns the diverging epoch or a \
+                 leader epoch error; Apache Kafka returns INVALID_REQUEST. Apache Kafka also reports a log start \
+                 offset of 0 in error responses, and omits node endpoints before Fetch v17.",
     },
 ];

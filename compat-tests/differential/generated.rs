@@ -17,8 +17,8 @@ pub const APIS: &[i16] = &[
     57, 60, 61, 64, 68, 69, 74, 75,
 ];
 
-/// Not sent: ApiVersions, because another check compares the list of APIs; and Metadata and DescribeLogDirs for all
-/// topics, because other differential checks cover them.
+/// Requests that are skipped because other checks cover them, as pairs of API key and label. An empty label skips the
+/// whole API. The entries are ApiVersions, Metadata for all topics, and DescribeLogDirs for all topics.
 const COVERED_ELSEWHERE: &[(i16, &str)] = &[(18, ""), (3, "Topics null"), (35, "Topics null")];
 
 /// The resource names to put in generated requests.
@@ -44,7 +44,7 @@ struct Fill<'a> {
 pub fn run(client: &mut Client) -> Result<()> {
     for key in APIS.iter().filter(|key| !COVERED_ELSEWHERE.contains(&(**key, ""))) {
         let schema = Schemas::kafka()?.of(*key, "request")?;
-        // Stop at InitProducerId v5: the newest version is still unstable, and brokers do not serve it.
+        // Send InitProducerId only up to v5: v6 is still unstable, and brokers do not serve it.
         let newest = if *key == 22 { 5 } else { schema.versions.max };
         for version in schema.versions.min..=newest {
             let id = ensure_topic(client)?;
@@ -176,7 +176,8 @@ fn one(kind: &FieldType, field: &Field, fill: Fill<'_>, path: &str) -> Value {
     }
 }
 
-/// Sorts lists of structures by their contents, ignoring UUIDs. Apache Kafka builds many of these lists from hash maps.
+/// Sorts lists of structures by their contents, ignoring UUIDs. Apache Kafka builds many of these lists from hash maps,
+/// so their order is arbitrary.
 pub fn sorted(value: Value) -> Value {
     match value {
         Value::Array(values) => {

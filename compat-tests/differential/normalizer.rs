@@ -87,7 +87,7 @@ impl Normalizer {
     }
 }
 
-/// Returns patterns for the values of one node, with their placeholders.
+/// Returns patterns that match the directories and ports of one node, each with its placeholder.
 fn local(node: &Node, suffix: &str) -> Result<Vec<(Regex, String)>> {
     let mut local = Vec::new();
     for dir in node.log_dirs() {

@@ -107,7 +107,8 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
             client.send_sorted(&format!("{when} epoch {epoch}"), v, &request, by_index)?;
         }
     }
-    // ListOffsets v11 only adds a special timestamp (KIP-1023), so encode it like v10.
+    // `kafka-protocol` does not support ListOffsets v11 yet. Use the v10 encoding: v11 only adds a special timestamp
+    // value (KIP-1023).
     for time in [-1, -2, -6, -7, 150] {
         client.send_newer(&format!("{when} time {time}"), 11, 10, &list_offsets("o", &[(0, time)]), |_| true)?;
     }

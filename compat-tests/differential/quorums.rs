@@ -67,7 +67,7 @@ pub fn hide_positions(response: &mut DescribeQuorumResponse) {
     }
 }
 
-/// Sends UpdateFeatures requests that change nothing.
+/// Sends valid and invalid UpdateFeatures requests, none of which changes a feature level.
 pub fn features(client: &mut Client) -> Result<()> {
     let own = regex::Regex::new(r"Local controller \d+")?;
     for v in 0..=2 {

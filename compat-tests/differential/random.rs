@@ -25,9 +25,9 @@ enum Action {
     Produce(Vec<i64>, i16, i64, i16, i32),
     DeleteRecords(i64),
     ListOffsets(i64),
-    /// Offset, `partition_max_bytes`, current leader epoch plus one.
+    /// Fetch offset, `partition_max_bytes`, and `current_leader_epoch + 1` (so 0 means no epoch).
     Fetch(i64, i32, i32),
-    /// The next request of a fetch session, with a new fetch offset if there is one.
+    /// The next request of a fetch session, optionally with a new fetch offset.
     FetchInSession(Option<i64>),
     /// Current leader epoch, requested leader epoch.
     OffsetForLeaderEpoch(i32, i32),

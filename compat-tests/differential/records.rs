@@ -38,7 +38,8 @@ pub type Partitions = BTreeMap<String, Vec<OffsetsRecord>>;
 pub fn run(broker: Broker, tools: &Tools) -> Result<Partitions> {
     let mut client = Client::new(broker)?;
     client.start_part("groups");
-    // Wait until every partition of `__consumer_offsets` is loaded, using one group id per partition.
+    // Wait until every partition of `__consumer_offsets` is loaded. Each of these group ids maps to a different
+    // partition.
     groups::wait_for_coordinators(&mut client, &["", "a", "b", "c"])?;
     consumer_groups::run_reproducible(&mut client)?;
     let (node, mut normalizer) = client.stop()?;
@@ -129,8 +130,8 @@ fn ids(line: &str) -> String {
 /// Compares the records of all partitions.
 ///
 /// # Errors
-/// The records of a partition or their order differ. The order of adjacent records of the same type is
-/// ignored: Apache Kafka writes the member records of one operation in hash map order.
+/// The brokers wrote different records to a partition, or wrote them in a different order. The order of adjacent
+/// records of the same type is ignored: Apache Kafka writes the member records of one operation in hash map order.
 pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
     ensure!(expected.keys().eq(actual.keys()), "expected partitions {:?}, got {:?}", expected.keys(), actual.keys());
     let (mut faults, mut all) = (Vec::new(), 0);

@@ -1,4 +1,4 @@
-//! ACLs: creates, describes and deletes them, and sends a request of every API as a user to whom they apply.
+//! Authorization: creates, describes and deletes ACLs, and calls every API as a user who is restricted by ACLs.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::kit::{Kind, Layout, port};
 use crate::pause;
 use crate::schema::Schemas;
 
-/// The user whose permissions are tested. Clients without a login, and the node itself, may do everything.
+/// The user whose permissions are tested. Unauthenticated clients and the node itself are super users.
 const USER: &str = "alice";
 const PRINCIPAL: &str = "User:alice";
 const TOPIC: &str = "sh";
@@ -32,7 +32,7 @@ const GROUP: &str = "readers";
 const TRANSACTIONAL_ID: &str = "copier";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// APIs of the broker to test in addition to those in `generated::APIS`.
+/// Keys of the APIs to test in addition to those in `generated::APIS`.
 const MORE_APIS: &[i16] = &[24, 25, 26, 27, 28, 30, 31, 34, 38, 39, 40, 41, 48, 49, 50, 51, 65, 66];
 /// ApiVersions and the two SASL APIs, which need no authorization.
 const FREE_APIS: &[i16] = &[17, 18, 36];

@@ -1,4 +1,4 @@
-//! Starts brokers from a `server.properties` that is in Latin-1 and uses config providers. Compares the resulting
+//! Starts brokers from a Latin-1 encoded `server.properties` that uses config providers. Compares the resulting
 //! configuration and the addresses of the listeners.
 
 use std::path::Path;

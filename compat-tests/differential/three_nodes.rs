@@ -164,7 +164,8 @@ fn cluster_metadata(client: &mut Client, at: &str) -> Result<()> {
     Ok(())
 }
 
-/// Sends requests for partitions that this node leads, follows, or has no replica of.
+/// Sends partition requests to the connected broker. Depending on the partition, that broker is the leader, a follower,
+/// or not a replica.
 fn partition_requests(client: &mut Client, at: &str) -> Result<()> {
     let (r1, r3) = (client.id("r1")?, client.id("r3")?);
     for v in 3..=13 {

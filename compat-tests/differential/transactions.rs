@@ -23,7 +23,7 @@ use crate::kit::Stopwatch;
 
 const TOPIC: &str = "transactional";
 const GROUP: &str = "in a transaction";
-/// Attribute of transactional batches.
+/// The attribute bit that marks a batch as transactional.
 const TRANSACTIONAL: i16 = 0x10;
 const LIMIT: std::time::Duration = std::time::Duration::from_secs(30);
 
@@ -195,8 +195,8 @@ fn observe(client: &mut Client, when: &str, producer: &Producer) -> Result<()> {
     Ok(())
 }
 
-/// Runs a transaction using `version` of each transaction API, or the API's newest version if that is lower. With v5,
-/// the producer follows the protocol of `transaction.version` 2 (KIP-890).
+/// Commits one transaction and aborts another. Calls each transaction API at `version`, capped at the API's newest
+/// version. With v5, the producer follows the protocol of `transaction.version` 2 (KIP-890).
 fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     let transactional_id = format!("version {version}");
     settle(client, &transactional_id)?;

@@ -57,7 +57,7 @@ impl Attacker {
         if let Some(only) = only
             && !ATTACKS.iter().any(|(name, _)| *name == only)
         {
-            bail!("there is no attack {only}; there are {:?}", ATTACKS.map(|(name, _)| name));
+            bail!("unknown attack {only}; expected one of {:?}", ATTACKS.map(|(name, _)| name));
         }
         let seeds = seeds::frames()?.into_iter().map(|(_, frame)| frame).collect();
         let (address, secure, only) = (address.to_owned(), secure.to_owned(), only.map(str::to_owned));

@@ -1,4 +1,4 @@
-//! Decompression bombs: small payloads of each codec that decompress to more than any request may contain.
+//! Decompression bombs: small compressed payloads that expand to a huge size, or whose headers claim that they do.
 
 use std::io::Write;
 
@@ -57,8 +57,8 @@ fn zstd() -> Result<Vec<u8>> {
     Ok(out.finish()?)
 }
 
-/// Returns two payloads of compressed zeros: a raw block, and the xerial frames that Java writes. Both stay below
-/// [`DECOMPRESSED`] when decompressed, because Snappy's ratio is about 20:1 at best.
+/// Returns two payloads of compressed zeros: a raw block, and the xerial frames that Java writes. Both expand to less
+/// than [`DECOMPRESSED`] bytes, because Snappy's compression ratio is about 20:1 at best.
 fn snappy() -> Result<[Vec<u8>; 2]> {
     let block = snap::raw::Encoder::new().compress_vec(&vec![0; MAX_PAYLOAD * 15])?;
     let small = snap::raw::Encoder::new().compress_vec(&vec![0; BLOCK])?;

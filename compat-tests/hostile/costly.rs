@@ -37,17 +37,17 @@ use nodes::{LeaderState, Nodes};
 const KILL_ABOVE_KIB: u64 = 3 << 20;
 /// Time limit for a broker to finish requests whose clients have left.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Share of the machine that other processes may use before the latency limit for honest clients is raised.
+/// Share of the machine's CPU time that other processes may use before the latency limit for honest clients is raised.
 const OTHERS_SHARE: f64 = 0.1;
-/// Scales the latency limit on a busy machine: the limit is multiplied by 1 + `LOAD_FACTOR` * the share of other
-/// processes.
+/// Scales the latency limit on a busy machine: the limit is multiplied by `1 + LOAD_FACTOR * share`, where `share` is
+/// the fraction of CPU time that other processes used.
 const LOAD_FACTOR: f64 = 40.0;
-/// Waits of this length or more are never attributed to a pause of the machine.
+/// A latency this high cannot be blamed on a brief stall of the test machine, so the measurement is not retried.
 const MAX_STALL: Duration = Duration::from_secs(1);
-/// Words in the log of a program that crashes, in Rust or Java.
+/// Log fragments that indicate a crash of a Rust or Java program.
 const FATAL: [&str; 3] = ["panicked at", "memory allocation", "OutOfMemoryError"];
-/// Number of concurrent attacking clients. Honest clients need processor time too, and the machine may have only two
-/// processors.
+/// Number of concurrent attacking clients. Kept low to leave CPU time for the honest clients, even on a machine with
+/// two CPUs.
 const CLIENTS: usize = 2;
 const CREATION: &str = "20,000 unknown topics, to be created";
 const WAITING: &str = "512 fetches of 1,000 partitions that wait";
@@ -70,10 +70,14 @@ struct Limits {
 /// Sends each kind of expensive request to one node, and then to a cluster of three. Returns true if all checks
 /// passed.
 ///
-/// `--quick` leaves out most of the kinds that are generated from schemas, `--nodes 1|3` selects one cluster size,
-/// `--kind PREFIX` selects among all kinds by the start of their names, `--max-ms N` is the latency limit of an honest
-/// client (100), `--mib N` the limit for resident memory (512), `--seconds N` the time limit for a kind (2),
-/// and `--against kafka` tests Apache Kafka instead.
+/// Options, with defaults in parentheses:
+/// - `--quick`: skip most of the requests that are generated from schemas.
+/// - `--nodes 1|3`: test only this cluster size.
+/// - `--kind PREFIX`: send only the kinds of request whose names start with `PREFIX`. Overrides `--quick`.
+/// - `--max-ms N`: latency limit for an honest client (100).
+/// - `--mib N`: limit for a broker's resident memory (512).
+/// - `--seconds N`: time limit for each kind of request (2).
+/// - `--against kafka`: test Apache Kafka instead of Ottla.
 ///
 /// # Errors
 /// Invalid arguments, or a missing program.
@@ -131,7 +135,7 @@ fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, repor
     for kind in &kinds {
         checks.push(Check::new(format!("{of}: {}", kind.name), || lock().run_kind(kind)));
     }
-    ensure!(!checks.is_empty() || wanted(CREATION), "there is no kind whose name starts with `{prefix}`");
+    ensure!(!checks.is_empty() || wanted(CREATION), "no kind of request has a name that starts with `{prefix}`");
     checks.push(Check::new(format!("{of}: afterwards everything is there and works"), || lock().afterwards()));
     // Run this check near the end: if the broker did create the topics, they would slow down later checks.
     if wanted(CREATION) {
@@ -150,7 +154,7 @@ struct CostlyTest {
 /// Measurements of honest clients and brokers.
 struct Measured {
     longest: Duration,
-    /// Resident memory of the largest broker: its peak, and its value afterwards.
+    /// Highest resident memory of any broker during the attack (`most_kib`) and after it (`kept_kib`).
     most_kib: u64,
     kept_kib: u64,
     /// Share of the machine's CPU time used by processes other than the brokers and this one.
@@ -185,7 +189,8 @@ impl CostlyTest {
         self.nodes.wait_in_sync(honest::TOPIC)
     }
 
-    /// Sends each burst from each client: to every broker if `to_all`, otherwise to one, chosen round-robin.
+    /// Makes each attacking client send all bursts. A burst goes to every broker if `to_all` is set, and otherwise to
+    /// one broker, chosen round-robin.
     fn bursts(&mut self, bursts: &[Burst], to_all: bool) -> Result<(Measured, Responses)> {
         let sum = Mutex::new(Responses::default());
         let limit = self.limits.limit;
@@ -211,7 +216,8 @@ impl CostlyTest {
         Ok((measured, sum.into_inner().unwrap_or_else(PoisonError::into_inner)))
     }
 
-    /// Runs honest clients of every broker while `harm` runs, and until the brokers are idle again.
+    /// Runs the attack `harm` while an honest client uses each broker. The honest clients keep running until the
+    /// brokers are idle again.
     fn with_honest_clients(&mut self, harm: impl FnOnce(&[String]) -> Result<()> + Send) -> Result<Measured> {
         self.restart_stopped()?;
         let before = self.nodes.leaders(honest::TOPIC)?.1;
@@ -322,7 +328,7 @@ impl CostlyTest {
         let mut limit = self.limits.longest;
         if measured.others > OTHERS_SHARE {
             limit = limit.mul_f64(1.0 + LOAD_FACTOR * measured.others);
-            figures += &format!("; others used {:.0}% of the machine", measured.others * 100.0);
+            figures += &format!("; other processes used {:.0}% of the CPU time", measured.others * 100.0);
         }
         // Apache Kafka's figures are reported, but not checked.
         let is_judged = self.limits.contender == Contender::Ottla;
@@ -372,8 +378,8 @@ impl CostlyTest {
         if may_be_stall { act(self) } else { Ok(first) }
     }
 
-    /// Requests more topics than one metadata change may create. Like Kafka's controller, the broker rejects changes
-    /// of more than 10,000 records as a whole.
+    /// Tries to auto-create too many topics at once, and verifies that they are not created. As in Apache Kafka, the
+    /// controller rejects the whole operation if it needs more than 10,000 metadata records.
     fn create_topics(&mut self, kind: &Kind) -> Result<String> {
         let result = self.run_kind(kind);
         let known = admin::existing_topics(&mut self.nodes.any()?, &["no-such-aaaa", "no-such-aaab", "no-such-eaaa"])?;

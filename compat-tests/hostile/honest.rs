@@ -36,7 +36,7 @@ pub struct KcatClient {
 }
 
 impl HonestClient {
-    /// Creates a client of this partition, which may already have records.
+    /// Creates a client for `partition`, which may already have records.
     ///
     /// # Errors
     /// The partition has no leader that responds.

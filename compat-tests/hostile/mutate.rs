@@ -1,8 +1,8 @@
-//! Valid frames with random faults.
+//! Random corruption of valid request frames.
 
 use crate::rng::Rng;
 
-/// Returns the frame with one to four faults. In nine of ten cases the length prefix is updated to match, so that
+/// Returns the frame with one to four mutations. Nine times out of ten, the length prefix is updated to match, so that
 /// the broker goes on to decode the request.
 pub fn mutated(frame: &[u8], rng: &mut Rng) -> Vec<u8> {
     let mut frame = frame.to_vec();

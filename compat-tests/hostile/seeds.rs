@@ -155,9 +155,8 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = describe_topic_partitions_request::TopicRequest::default().with_name(name(TOPIC));
         DescribeTopicPartitionsRequest::default().with_topics(vec![topic])
     });
-    // Leave all strings in the generated requests empty, except for these names. A few changed bytes cannot turn an
-    // empty string into a quota key, a user or a principal, so malformed copies cannot throttle or lock out honest
-    // clients.
+    // Malformed copies must not throttle or lock out honest clients, so leave all strings empty except for these names.
+    // Changing a few bytes cannot turn an empty string into a quota key, a user or a principal.
     let names = Names { topic: (TOPIC, id), group: "hostile-group", transactional_id: "hostile-producer" };
     for key in GENERATED.concat() {
         let schema = Schemas::kafka()?.of(key, "request")?;

@@ -41,7 +41,7 @@ impl Kind {
     }
 }
 
-/// A directory with a `server.properties`, its ports and log directories. Apache Kafka and Ottla can run on it in turn.
+/// A node's `server.properties`, ports and log directories. Apache Kafka and Ottla can take turns running as this node.
 #[derive(Clone, Debug)]
 pub struct Node {
     dir: PathBuf,
@@ -69,7 +69,7 @@ impl Node {
         Self::at(dir, layout, port::free()?, port::free()?)
     }
 
-    /// The same as [`Node::new`], but with the given ports, which the configurations of other nodes may already name.
+    /// The same as [`Node::new`], but with the given ports. Use this if other nodes must know the ports in advance.
     ///
     /// # Errors
     /// The directory cannot be written.
@@ -106,7 +106,7 @@ impl Node {
         (0..self.layout.dirs).map(|n| self.dir.join(format!("data-{n}"))).collect()
     }
 
-    /// Formats the log directories with `kafka-storage format` or `ottla format`. Does nothing if they are formatted.
+    /// Formats the log directories with `kafka-storage format` or `ottla format`, unless one is already formatted.
     ///
     /// # Errors
     /// The tool fails; the error includes its output.

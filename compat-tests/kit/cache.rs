@@ -7,10 +7,11 @@ use anyhow::{Context, Result, bail};
 
 use super::paths;
 
-/// Returns the cache folder for `files` (names and contents). On a cache miss, writes them and runs `make` there.
+/// Returns the cache folder built from `files`, which are pairs of name and content. On a cache miss, writes the files
+/// to a new folder and calls the `make` closure to build it.
 ///
 /// # Errors
-/// `make` fails. No part of the folder remains.
+/// `make` fails. The incomplete folder is deleted.
 pub fn cached(name: &str, files: &[(&str, &str)], make: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
     let cache = paths::cache()?;
     let texts: Vec<&str> = files.iter().map(|(_, text)| *text).collect();

@@ -1,4 +1,4 @@
-//! A cluster of three combined nodes (broker and controller) with static voters, of Apache Kafka or Ottla.
+//! An Apache Kafka or Ottla cluster of three combined nodes (broker and controller) with a static quorum.
 
 use std::path::Path;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Creates three nodes in `dir` and starts them. They share the layout, except node ids and voters.
+    /// Creates three nodes in `dir` and starts them. All use `layout`, but each has its own node id and ports.
     ///
     /// # Errors
     /// A broker does not start, or the brokers do not find each other.
@@ -74,7 +74,7 @@ impl Cluster {
     /// # Errors
     /// The same as for [`Cluster::start`].
     pub fn start_on(kind: Kind, nodes: Vec<Node>) -> Result<Self> {
-        // Start the nodes in parallel: none responds before a majority of the voters runs.
+        // Start the nodes in parallel: no node responds until a majority of the voters is up.
         let brokers = std::thread::scope(|scope| {
             let starts: Vec<_> = nodes.iter().map(|node| scope.spawn(move || node.start(kind))).collect();
             let ended = starts.into_iter().map(|it| it.join().map_err(|_| anyhow!("node startup panicked"))?.map(Some));
@@ -93,7 +93,7 @@ impl Cluster {
         &self.nodes
     }
 
-    /// Returns `host:port` of every node for clients, separated by commas.
+    /// Returns the `bootstrap.servers` value: the `host:port` of every node, separated by commas.
     pub fn addresses(&self) -> String {
         self.nodes.iter().map(Node::address).collect::<Vec<_>>().join(",")
     }
@@ -182,7 +182,7 @@ impl Cluster {
                     break;
                 }
                 broker.process().ensure_running()?;
-                ensure!(since.left_of(TIMEOUT).is_some(), "{} lists {ids:?}, not {expected:?}", broker.address());
+                ensure!(since.left_of(TIMEOUT).is_some(), "{} sees nodes {ids:?}, not {expected:?}", broker.address());
                 crate::pause::short();
             }
         }

@@ -39,8 +39,8 @@ impl Compacted {
         Ok(Self(all))
     }
 
-    /// Marks all partitions of a topic as compacted to the end: after the broker is killed, the checkpoint may lag
-    /// behind the cleaner.
+    /// Marks all partitions of a topic as fully compacted, so that any offset gap is accepted. Use this after killing a
+    /// broker, because the cleaner may have compacted past its last checkpoint.
     #[must_use]
     pub fn and(mut self, topic: &str, partitions: i32) -> Self {
         self.0.extend((0..partitions).map(|n| (format!("{topic}-{n}"), i64::MAX)));
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gap_is_a_fault_where_nothing_was_compacted() {
+    fn an_offset_gap_is_a_fault_unless_the_range_was_compacted() {
         let output = "Non-consecutive offsets in /data/raw-1/00000000000000156131.log\n  -1 is followed by 156131\n\
             \x20 156140 is followed by 156142\nNon-consecutive offsets in /data/raw-10/00000000000000000000.log\n\
             \x20 7 is followed by 9\nMismatches in :/data/raw-1/00000000000000156131.index\n| offset: 7 isvalid: false";

@@ -1,5 +1,5 @@
-//! The jars of Apache Kafka 4.3.1 and of the release after it, and a launcher for their tools. Fetched and compiled
-//! once, then taken from the cache.
+//! The jars of Apache Kafka 4.3.1 and of the release after it, and a launcher for their tools. The jars are
+//! downloaded and the launcher is compiled on first use; both are then cached.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,7 +18,7 @@ pub enum Release {
     /// The release that Ottla is compared with.
     #[default]
     Judge,
-    /// A later release. Tests also migrate log directories and clusters between this release and Ottla.
+    /// The next release. Migration tests run against it as well as against [`Release::Judge`].
     Next,
 }
 
@@ -56,7 +56,7 @@ impl Release {
         if check.ends_with(Self::Next.version()) { Self::Next } else { Self::Judge }
     }
 
-    /// Returns the options of `kafka-storage format` for a directory that Ottla can serve.
+    /// Returns the options that make `kafka-storage format` use a metadata version that Ottla supports.
     pub fn format_options(self) -> &'static [&'static str] {
         match self {
             Self::Judge => &[],
@@ -78,7 +78,7 @@ impl Release {
         }
     }
 
-    /// Returns the pom of the release. For 4.4.0 it omits some tools that were never published; no broker needs them.
+    /// Returns the release's `pom.xml`. Omits the tools that were not published for 4.4.0; brokers do not need them.
     fn pom(self) -> String {
         let absent = ["connect-file", "connect-mirror", "trogdor"];
         let is_there = |line: &&str| self == Self::Judge || !absent.iter().any(|artifact| line.contains(artifact));
@@ -116,8 +116,8 @@ impl Jars {
             .arg(format!("-Xmx{heap_mib}m"))
             .args(["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Djava.awt.headless=true"])
             .arg(format!("-Dottla.log={level}"))
-            // Disable log4j's direct encoders. With them, all threads share one buffer, and the next writer flushes it
-            // to its own stream: two tools that log at the same moment would get each other's lines.
+            // Disable log4j's direct encoders, which share one buffer between all threads. Otherwise, when two tools
+            // log at the same moment, the lines of one could end up in the output of the other.
             .arg("-Dlog4j2.enable.direct.encoders=false")
             .arg(format!("-Dlog4j2.configurationFile={}", self.launcher.join("log4j2.xml").display()))
             .args(["-cp", &self.classpath()])

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the address of the metrics endpoint that a node logged most recently.
+/// Finds the address of the metrics endpoint in a node's log. If there are several, returns the last.
 pub fn address(log: &str) -> Option<String> {
     let (_, url) = log.rsplit_once("metrics are served on http://")?;
     Some(url.split_once('/')?.0.to_owned())

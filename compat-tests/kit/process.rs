@@ -35,7 +35,7 @@ impl Process {
         Self::started_as(command, log)
     }
 
-    /// The same as [`Process::start`], but only stderr goes to the log. Returns pipes to stdin and from stdout as well.
+    /// The same as [`Process::start`], but only stderr goes to the log. Also returns the stdin and stdout pipes.
     ///
     /// # Errors
     /// The same as for [`Process::start`].
@@ -72,7 +72,7 @@ impl Process {
         self.started
     }
 
-    /// Waits for the exit, at most for `limit`. Returns `None` if the process still runs.
+    /// Waits up to `limit` for the process to exit. Returns `None` if it is still running.
     pub fn wait(&self, limit: Duration) -> Option<ExitStatus> {
         let running =
             self.exit_status.1.wait_timeout_while(lock(&self.exit_status.0), limit, |status| status.is_none());
@@ -108,7 +108,7 @@ impl Process {
         self.signal(Signal::STOP);
     }
 
-    /// Returns true if every thread has stopped. On a busy machine some still run for a while after SIGSTOP.
+    /// Returns true if every thread has stopped. On a busy machine, SIGSTOP can take a while to stop them all.
     pub fn is_paused(&self) -> bool {
         let Ok(threads) = std::fs::read_dir(format!("/proc/{}/task", self.pid)) else { return true };
         threads.flatten().all(|thread| {
@@ -130,7 +130,7 @@ impl Process {
         match self.wait(Duration::ZERO) {
             None => Ok(()),
             Some(status) => {
-                bail!("{} exited with {status}; the end of its log:\n{}", self.log.display(), self.log_tail())
+                bail!("the process logging to {} exited with {status}:\n{}", self.log.display(), self.log_tail())
             }
         }
     }
@@ -226,8 +226,8 @@ fn killed_with_parent(command: &Command) -> Command {
     wrapped
 }
 
-/// Starts the program on a thread that lives as long as this process. `--pdeathsig` fires when the parent thread ends,
-/// and the calling thread may end while the program is still in use.
+/// Starts the program on a thread that lives as long as this process. `--pdeathsig` kills a child when the thread that
+/// spawned it ends, so spawning from the caller's thread could kill a program that is still in use.
 fn spawn(command: Command) -> Result<Child> {
     type Request = (Command, Sender<io::Result<Child>>);
     static SPAWNER: OnceLock<Mutex<Sender<Request>>> = OnceLock::new();

@@ -40,7 +40,7 @@ pub struct Layout {
 pub struct ExtraListener {
     name: &'static str,
     protocol: &'static str,
-    /// The listener's port. In a cluster it is the port of the first node, or 0 for any free port.
+    /// The listener's port. In a cluster, only the first node uses it (0 picks a free one); the others get free ports.
     pub port: u16,
 }
 

@@ -9,7 +9,7 @@ use anyhow::Result;
 
 use super::stopwatch::Stopwatch;
 
-/// A named check. `run` returns a remark, which may be empty, or an error that describes the fault.
+/// A named check. If it passes, `run` returns a remark (possibly empty) to print after the name.
 pub struct Check<'a> {
     pub name: String,
     pub run: Box<dyn Fn() -> Result<String> + Send + Sync + 'a>,

@@ -1,4 +1,4 @@
-//! A node with a plaintext listener and a TLS listener, which may require a SASL login or a client certificate.
+//! A node with a plaintext listener and a TLS listener. The latter may require a SASL login or a client certificate.
 
 use std::path::{Path, PathBuf};
 
@@ -17,9 +17,9 @@ const MODULES: &str = "org.apache.kafka.common.security";
 pub enum Login {
     /// No authentication; the connection is only encrypted.
     None,
-    /// With the password `secret` of the user `alice`, by PLAIN or SCRAM-SHA-512.
+    /// SASL (PLAIN or SCRAM-SHA-512), as user `alice` with password `secret`.
     Password,
-    /// With a certificate.
+    /// Mutual TLS: the client presents a certificate.
     Certificate,
 }
 

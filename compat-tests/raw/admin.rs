@@ -45,7 +45,7 @@ pub fn wait_for_coordinator(connection: &mut Connection, id: &str) -> Result<()>
     Ok(())
 }
 
-/// Waits until a single broker has loaded all 50 partitions of `__consumer_offsets`.
+/// Waits until the broker of a single-node cluster has loaded all 50 partitions of `__consumer_offsets`.
 ///
 /// # Errors
 /// A partition is not loaded in time.
@@ -85,7 +85,8 @@ pub fn create_with(connection: &mut Connection, topic: &str, partitions: i32, co
     wait_served(connection, topic, partitions)
 }
 
-/// Creates a topic with replication factor 1, without waiting for its leaders, which may be on any broker.
+/// Creates a topic with replication factor 1, and does not wait for its partitions to have leaders. Unlike [`create`],
+/// this also works if other brokers lead the partitions.
 ///
 /// # Errors
 /// The broker rejects the request.
@@ -183,8 +184,8 @@ pub fn end_offsets(connection: &mut Connection, topic: &str, partitions: i32) ->
     offsets_at(connection, topic, partitions, -1)
 }
 
-/// Returns the offset of each partition at a timestamp, where -1 is the end and -2 the start. `None` if the broker does
-/// not lead the partition.
+/// Returns the offset of each partition at a timestamp, where -1 means latest and -2 earliest. An entry is `None` if
+/// the broker does not lead the partition.
 ///
 /// # Errors
 /// The connection is closed.

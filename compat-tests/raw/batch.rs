@@ -1,5 +1,5 @@
-//! Record batches (magic 2, KIP-98), encoded and decoded without Ottla's code, so that a bug there cannot cancel itself
-//! out.
+//! Record batches (magic 2, KIP-98), encoded and decoded without Ottla's code. With shared code, a bug would affect
+//! both the broker and the test, and go unnoticed.
 
 use anyhow::{Context, Result, bail, ensure};
 
@@ -37,7 +37,7 @@ pub fn batch<'a>(
     batch_with_payload(0, &payload, count, producer, timestamp)
 }
 
-/// Encodes a batch with any payload, even a malformed one, and a valid CRC. The low bits of `attributes` are the codec.
+/// Encodes a batch with a valid CRC, even if the payload is malformed. The low bits of `attributes` are the codec.
 pub fn batch_with_payload(
     attributes: i16,
     payload: &[u8],

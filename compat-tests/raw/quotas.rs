@@ -14,7 +14,7 @@ use crate::kit::{Stopwatch, stopwatch};
 
 /// The quota of each client, in bytes per second.
 pub const QUOTA: u32 = 1_000_000;
-/// Size of the records in a request: small relative to the quota, so that one request more or less does not matter.
+/// Record bytes per request. Small relative to the quota, so that a single request barely affects the measured rate.
 pub const BATCH: usize = 20_000;
 /// Position of the client id in a frame. It is overwritten in place, so client ids must be five bytes long.
 pub const CLIENT_ID: Range<usize> = 14..19;

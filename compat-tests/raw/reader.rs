@@ -9,7 +9,7 @@ use super::{Connection, frames, split_batches};
 /// at least one batch.
 ///
 /// # Errors
-/// The partition returns no records below its high watermark, or a batch is malformed.
+/// A fetch below the high watermark returns no records, or a batch is malformed.
 pub fn fetch_all(
     connection: &mut Connection,
     topic: &str,

@@ -8,7 +8,7 @@ use super::{Connection, admin, frames, split_batches};
 /// Fetches every batch of each partition, from offset 0 to the end.
 ///
 /// # Errors
-/// The broker returns no records below the end offset, or a batch is malformed.
+/// A fetch below the end offset returns no records, or a batch is malformed.
 pub fn topic(connection: &mut Connection, topic: &str, partitions: i32) -> Result<Vec<Vec<StoredBatch>>> {
     let ends = admin::end_offsets(connection, topic, partitions)?;
     let mut stored = Vec::new();

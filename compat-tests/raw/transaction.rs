@@ -22,10 +22,10 @@ use crate::kit::Stopwatch;
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 /// Transaction timeout, long enough that no transaction expires during a check.
 const TIMEOUT_MS: i32 = 900_000;
-/// Errors that are retried: the coordinator is not available yet, or has not completed the previous transaction.
+/// Errors to retry: COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR, CONCURRENT_TRANSACTIONS.
 const RETRIED: [i16; 4] = [14, 15, 16, 51];
 
-/// Versions of the requests of a transaction.
+/// The API versions that a transactional producer uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
     pub init: i16,
@@ -38,13 +38,13 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// Before KIP-890: the producer keeps its epoch.
+    /// Before KIP-890: the producer epoch stays the same across transactions.
     pub const ONE: Self = Self { init: 4, produce: 11, commit_offsets: 3, end: 3, adds: true };
     /// KIP-890: each transaction has an epoch of its own. Uses Produce v12, because v13 needs topic ids.
     pub const TWO: Self = Self { init: 5, produce: 12, commit_offsets: 5, end: 5, adds: false };
 }
 
-/// A transactional id with its current producer id and epoch, and the requests that it sends.
+/// A transactional id with its current producer id and epoch. The methods build the producer's requests.
 #[derive(Clone, Debug)]
 pub struct Transactional {
     pub id: TransactionalId,
@@ -115,7 +115,7 @@ impl Transactional {
             .with_group_id(admin::group(group))
     }
 
-    /// Builds a request that commits an offset of partition 0 for a group without members.
+    /// Builds a request that commits a group's offset for partition 0. The group must be empty.
     pub fn commit_offset(&self, group: &str, topic: &str, offset: i64) -> TxnOffsetCommitRequest {
         let partition = TxnOffsetCommitRequestPartition::default()
             .with_committed_offset(offset)
@@ -217,7 +217,7 @@ impl TransactionalProducer {
         Ok(offset)
     }
 
-    /// Commits an offset of partition 0 as part of the transaction, for a group without members.
+    /// Commits a group's offset for partition 0 as part of the transaction. The group must be empty.
     ///
     /// # Errors
     /// The broker rejects a request.

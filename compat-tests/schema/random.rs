@@ -6,7 +6,7 @@ use super::read::{Field, FieldType, Schema};
 use super::value::Value;
 use crate::rng::Rng;
 
-/// Nesting depth from which arrays are left empty, so that a recursive schema yields a finite message.
+/// Arrays nested this deep or deeper are left empty, so that a recursive schema yields a finite message.
 const DEEPEST: usize = 8;
 
 /// Returns a random message of this schema and version.
@@ -58,7 +58,7 @@ fn one(kind: &FieldType, version: i16, rng: &mut Rng, depth: usize) -> Value {
     }
 }
 
-/// Returns a random length: mostly short, sometimes around the boundary at which a compact length takes another byte.
+/// Returns a random length: mostly short, sometimes around 127, where the varint length prefix grows to two bytes.
 fn length(rng: &mut Rng) -> usize {
     match rng.below(8) {
         0 => 0,

@@ -5,8 +5,8 @@ use uuid::Uuid;
 
 use super::read::{Field, FieldType};
 
-/// Placeholder in the strings and UUIDs of a [`Value::Repeated`] element. Each copy replaces it with its own number,
-/// written in characters that are valid in topic names.
+/// Placeholder in the strings and UUIDs of a [`Value::Repeated`] element. In each copy of the element, the placeholder
+/// becomes the copy's number, encoded in characters that are valid in topic names.
 pub const NUMBERED: [u8; 4] = *b"####";
 /// The equivalent of [`NUMBERED`] for int32 fields.
 pub const NUMBERED_INT: i32 = i32::from_be_bytes(*b"$$$$");

@@ -1,5 +1,5 @@
-//! The Go toolchain that builds the Go clients and test suites of other projects: the installed one if it is new
-//! enough, else one in the cache.
+//! The Go toolchain for building third-party clients and test suites. If the system's Go is missing or too old, a
+//! toolchain is downloaded to the cache.
 
 use anyhow::{Result, bail};
 

@@ -36,8 +36,8 @@ const EFFECTS: &[&str] = &[
     "thread_rng",
 ];
 
-/// Parts of tokio and of the standard library that only the `host` crate may use: a task or thread that is started with
-/// them does not inherit its node's clocks and random number generator.
+/// Parts of tokio and of the standard library that only the `host` crate may use. Each node has its own clocks and
+/// random number generator. These APIs bypass them, or start tasks and threads that do not inherit them.
 const HOST_ONLY: &[&str] = &[
     "tokio::runtime",
     "tokio::spawn",

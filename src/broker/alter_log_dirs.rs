@@ -24,7 +24,7 @@ use crate::node::Node;
 use crate::partition::{FutureReplica, Partition, ReplaceLogError};
 use crate::watchers::Watchers;
 
-/// Time after which a directory assignment that has not appeared in the metadata is resent to the controller.
+/// Time to wait for a directory assignment to appear in the metadata before resending it to the controller.
 const ASSIGN_RETRY: Duration = Duration::from_secs(1);
 
 /// The moves in progress.
@@ -35,7 +35,7 @@ pub struct AlterLogDirsManager {
     stop: watch::Sender<bool>,
     /// Limits how many replicas are copied at the same time (`num.replica.alter.log.dirs.threads`).
     permits: Arc<Semaphore>,
-    /// Wakes the tasks of the moves when new metadata is published.
+    /// Wakes each move's task when new metadata is published.
     pub metadata_watchers: Watchers,
 }
 
@@ -132,7 +132,7 @@ impl Node {
             error.code()
         })?;
         let Some(node) = self.me() else { return Err(ErrorCode::KafkaStorageError) };
-        info!(partition = %at, to = path, "the replica starts to move to another log directory");
+        info!(partition = %at, to = path, "started moving the replica to another log directory");
         self.alter_log_dirs.begin(&node, &partition, Arc::new(FutureReplica::new(log, dir.clone())));
         Ok(())
     }
@@ -165,8 +165,9 @@ impl Node {
         }
     }
 
-    /// Queues a directory assignment for the controller if the metadata does not show the expected log directory: the
-    /// replica's current one, or the target of a move that is about to complete (KIP-858).
+    /// Queues a directory assignment for the controller if the metadata does not show the expected log directory
+    /// (KIP-858). That is normally the replica's current directory, or the target directory if a move is about to
+    /// complete.
     pub fn report_directory_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
         let directory = match partition.log().is_corrupt() && registered.replicas.len() > 1 {
@@ -304,7 +305,7 @@ impl AlterLogDirsTask {
         }
         if !*has_caught_up {
             *has_caught_up = true;
-            // Swapping the logs blocks appends, so flush now to leave little for the swap to flush.
+            // Flush the future log now to shorten the log swap, during which appends are blocked.
             let logs = node.logs.clone();
             let flushed = self.on_disk(move |replicas| {
                 logs.write_log_start_checkpoint(&replicas.future.dir);
@@ -383,7 +384,7 @@ impl AlterLogDirsTask {
             // Cancel the move: retries would fail on the same damaged batch, and hold up other moves.
             CopyError::Rejected(AppendError::Batch(_)) => {}
             CopyError::Rejected(error) => {
-                warn!(partition = %partition.id, %error, "copying to the future replica failed; it is retried");
+                warn!(partition = %partition.id, %error, "copying to the future replica failed; retrying");
                 return NextStep::Wait(self.backoff(node));
             }
             CopyError::Current(cause) => node.logs.failed(&partition.id, cause),

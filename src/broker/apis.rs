@@ -25,8 +25,8 @@ use wire::txn_markers::WriteTxnMarkersRequest;
 
 use crate::node::Node;
 
-/// The APIs that a broker advertises if it has no Prometheus endpoint. The client telemetry APIs are left out, as in
-/// Apache Kafka without a telemetry plugin.
+/// The APIs that a broker advertises if it has no Prometheus endpoint. Such a broker cannot export client metrics, so
+/// it omits the client telemetry APIs, as Apache Kafka does without a telemetry plugin.
 pub static WITHOUT_CLIENT_TELEMETRY: LazyLock<Vec<Api>> = LazyLock::new(|| {
     let is_telemetry = |key| matches!(key, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
     APIS.iter().filter(|api| !is_telemetry(api.key)).copied().collect()

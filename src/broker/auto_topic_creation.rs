@@ -77,9 +77,8 @@ pub async fn auto_create(node: &Node, names: &[TopicName], client: Option<&Conte
         let name = TopicName::from(topic.name.as_str());
         match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(errors.remove(&name)),
-            // INVALID_REQUEST means that the name is reserved (`__cluster_metadata`), and NOT_CONTROLLER that the
-            // controller has changed. Clients do not expect any of these errors in Metadata, so report the topic as
-            // unknown.
+            // Clients do not expect these errors in a Metadata response, so report the topic as unknown.
+            // INVALID_REQUEST is returned for the reserved name `__cluster_metadata`.
             ErrorCode::InvalidRequest | ErrorCode::NotController | ErrorCode::ThrottlingQuotaExceeded => {
                 errors.insert(name, ErrorCode::UnknownTopicOrPartition);
             }

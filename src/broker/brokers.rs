@@ -1,5 +1,5 @@
 //! Registered brokers and their epochs, for ISR decisions: a partition leader adds a follower to the ISR only if its
-//! broker is active and its broker epoch is current.
+//! broker is active (neither fenced nor in controlled shutdown) and its broker epoch is current.
 
 use std::collections::BTreeMap;
 

@@ -53,7 +53,7 @@ impl Cleaner {
     /// Starts the cleaner tasks, if `log.cleaner.enable` is set.
     pub fn start(node: &Arc<Node>) -> Self {
         if !node.config().logs.cleaner_enable {
-            warn!("log.cleaner.enable=false: compacted topics, the offsets topic among them, grow for ever");
+            warn!("log.cleaner.enable=false: compacted topics, including __consumer_offsets, will grow without limit");
             return Self(None);
         }
         Self(Some(Worker::essential(&node.tasks, "log cleaner", |stop| supervise(node.clone(), stop))))

@@ -4,9 +4,9 @@
 //! While no client has a quota, a request costs one atomic read here.
 //!
 //! `request_percentage` is a share of the time of one thread, as in Kafka. Ottla has no request threads, so it measures
-//! the time for which the futures of a request are polled: decoding, handling and encoding, but not waiting for
-//! records, replicas or the controller. Sending the response is not included. The time is recorded when the request
-//! completes, so it can throttle only later responses.
+//! the time spent polling a request's futures. This covers decoding, handling and encoding. It excludes sending the
+//! response, and waiting for records, replicas or the controller. The time is recorded when the request completes, so
+//! it can throttle only later responses.
 
 mod request_time;
 
@@ -124,7 +124,7 @@ impl QuotaManagers {
         let (managers, context) = (self.clone(), context.clone());
         Some(Box::new(move |expects_response| {
             let bytes_time = if is_produce { managers.produce.record(&context, size as f64) } else { Duration::ZERO };
-            // acks=0 is exempt from the request quota, as in Kafka: no response could report the throttle time.
+            // acks=0 is exempt from the request quota, as in Kafka: it has no response to carry the throttle time.
             let request_time = if expects_response { managers.request_throttle(&context) } else { Duration::ZERO };
             bytes_time.max(request_time)
         }))
@@ -157,7 +157,7 @@ impl QuotaManagers {
     }
 }
 
-/// Returns true for requests that only brokers send, which have no quotas.
+/// Returns true for requests that only brokers send. These requests are exempt from quotas.
 fn is_of_broker(context: &Context) -> bool {
     match context.key() {
         ApiKey::WriteTxnMarkers => true,

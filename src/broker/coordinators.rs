@@ -83,8 +83,8 @@ impl<M: CoordinatorShard> Coordinators<M> {
     }
 
     /// Starts coordinators for partitions that this broker leads according to `image`, and stops those of other
-    /// partitions. `first` returns the events that a coordinator gets after it has loaded and before any request.
-    /// `first` is called only when loading ends, so that the events are up to date.
+    /// partitions. The closure `first` returns a coordinator's initial events, which are processed before any request.
+    /// It is called only after the coordinator has loaded, so that the events are up to date.
     pub fn on_metadata(&self, node: &Node, image: &Image, first: impl Fn() -> Vec<M::Event> + Clone + Send + 'static) {
         let mut led = BTreeMap::new();
         let topic = image.topic(M::TOPIC);

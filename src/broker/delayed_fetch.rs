@@ -2,7 +2,7 @@
 //! partitions, and never polls them.
 //!
 //! An append adds its bytes to each fetch that is parked on its partition, and wakes only those that have enough by
-//! then. So an append costs the same however many partitions a parked fetch has.
+//! then. The cost of an append therefore does not depend on the number of partitions in a fetch.
 
 mod limit;
 #[cfg(test)]
@@ -22,7 +22,7 @@ pub use limit::DelayedFetchLimit;
 /// Size of the smallest record batch: its header.
 const SMALLEST_BATCH: i64 = 61;
 
-/// The records that a fetch may see (`FetchIsolation`): those below one of these offsets.
+/// The offset up to which a fetch may read (`FetchIsolation`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FetchIsolation {
     /// The log end offset, for followers.
@@ -74,8 +74,8 @@ struct DelayedPartition {
 #[derive(Clone, Copy)]
 struct NewRecords {
     bytes: u32,
-    /// True if they are the first records of a segment. A response contains records from only one segment per
-    /// partition, so a fetch that already has records of the partition is then woken.
+    /// True if the new records start a segment. A response holds records from only one segment per partition. If a
+    /// fetch already has records from the previous segment, it cannot add the new ones, so it is woken at once.
     begins_segment: bool,
 }
 

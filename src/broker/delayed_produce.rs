@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 use crate::partition::{LeaderAppend, Partition};
 
-/// An append that replicas in the ISR still lack.
+/// An append that has not yet reached all in-sync replicas.
 pub struct DelayedProduce<P> {
     /// The position of the partition in the response.
     at: P,

@@ -36,7 +36,7 @@ pub struct FormatOptions {
 pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> anyhow::Result<Vec<String>> {
     let FormatOptions { standalone, ignore_formatted, features, users } = options;
     if standalone && !config.voters.is_empty() {
-        bail!("--standalone is for a dynamic quorum, but controller.quorum.voters names the voters");
+        bail!("--standalone is for a dynamic quorum, but controller.quorum.voters configures a static one");
     }
     let standalone = match standalone {
         true => Some(endpoints(config)?.into_iter().next().context("there is no controller listener")?),

@@ -14,8 +14,8 @@ use tracing::warn;
 
 use crate::listeners;
 
-/// Returns `current` with the dynamic configurations in `image`, or `None` if the result is inconsistent. Blocks on the
-/// disk if a config provider reads a file.
+/// Applies the dynamic configurations in `image` to a copy of `current`. Returns `None` if the result is invalid.
+/// Blocks on the disk if a config provider reads a file.
 pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
     let (cluster, mut own) = dynamic_configs(image, current.node_id);
     // Resolve config provider variables in the node's own configurations only. Variables are allowed only in sensitive
@@ -38,7 +38,7 @@ pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
 }
 
 /// Keeps the configuration and the connection limits of a controller-only node up to date with the metadata. On a node
-/// with the broker role, the metadata publisher and housekeeping do this.
+/// with the broker role, the metadata publisher and the periodic housekeeping task do this.
 pub async fn publish(config: SharedConfig, limits: SharedLimits, mut images: watch::Receiver<AppliedImage>) {
     let id = config.load().node_id;
     let mut before = Arc::new(Image::default());

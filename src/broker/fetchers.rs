@@ -142,7 +142,10 @@ impl LeaderFetcher {
         match done {
             Ok(()) => {
                 if target < committed {
-                    tracing::warn!(partition = %partition.id, leader = %self.node, from = %target, upto = %committed, "committed records are truncated: the leader was elected without them");
+                    tracing::warn!(
+                        partition = %partition.id, leader = %self.node, from = %target, upto = %committed,
+                        "truncated below the high watermark: the leader does not have these committed records"
+                    );
                 }
                 tracing::info!(partition = %partition.id, leader = %self.node, to = %target, "log truncated");
                 let (end, last_epoch) = (log.end_offset(), log.latest_epoch());

@@ -42,7 +42,7 @@ impl Housekeeping {
                     }
                     let ticked = node.clone();
                     if let Err(error) = host::task::blocking(move || ticked.logs.tick(host::clock::now())).await {
-                        warn!(%error, "periodic work on the logs failed");
+                        warn!(%error, "periodic log maintenance failed");
                     }
                     let (now, quotas) = (node.config(), node.quotas.version());
                     if !applied.is_some_and(|(config, version)| Arc::ptr_eq(&now, &config) && version == quotas) {
@@ -54,7 +54,7 @@ impl Housekeeping {
                         offsets_expired = host::clock::monotonic();
                         let expiring = node.clone();
                         if let Err(error) = host::task::blocking(move || expiring.groups.expire()).await {
-                            warn!(%error, "the expiry of committed offsets failed");
+                            warn!(%error, "failed to expire committed offsets");
                         }
                     }
                     let interval_ms = now.transactions.remove_expired_interval_ms.unsigned_abs();

@@ -56,7 +56,8 @@ impl Node {
     /// in the request, or -1.
     ///
     /// # Errors
-    /// Those of [`Partition::on_follower_fetch`], but NOT_LEADER_OR_FOLLOWER for an unknown replica if `claimed` is -1.
+    /// The errors of [`Partition::on_follower_fetch`]. If `claimed` is -1, UNKNOWN_LEADER_EPOCH becomes
+    /// NOT_LEADER_OR_FOLLOWER.
     pub fn record_follower_fetch(
         &self,
         partition: &Partition,
@@ -66,8 +67,8 @@ impl Node {
         match partition.on_follower_fetch(fetch, claimed) {
             Ok(Some(change)) => self.isr_changes.add(partition, change),
             Ok(None) => {}
-            // Without an epoch in the request, the leader cannot know whose metadata is stale, so return
-            // NOT_LEADER_OR_FOLLOWER instead of UNKNOWN_LEADER_EPOCH.
+            // The follower is not a known replica. UNKNOWN_LEADER_EPOCH would imply that this leader's metadata is
+            // stale, but without an epoch in the request it could just as well be the follower's.
             Err(ErrorCode::UnknownLeaderEpoch) if claimed == -1 => return Err(ErrorCode::NotLeaderOrFollower),
             Err(error) => return Err(error),
         }
@@ -103,7 +104,7 @@ impl<C: ControllerChannel<AlterPartitionRequest>> AlterPartitionSender<'_, C> {
                     Ok(response) => ErrorCode::from_code(response.error_code).map_or("?", ErrorCode::name).to_owned(),
                     Err(error) => error.to_string(),
                 };
-                tracing::debug!(error, "AlterPartition failed; it is retried");
+                tracing::debug!(error, "AlterPartition failed and will be retried");
                 self.controller.pause().await;
                 AlterPartitionResponse::default()
             }

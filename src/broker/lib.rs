@@ -84,8 +84,8 @@ use topic_settings::TopicSettings;
 /// Time limit for responding to in-flight requests when the node stops.
 const GRACE: Duration = Duration::from_secs(3);
 
-/// A future returned by the methods of [`Running`]. It is boxed because the code of an async function is generated in
-/// each crate that polls it: otherwise the program and each test would compile the whole node again.
+/// A future returned by the methods of [`Running`]. It is boxed to save compile time. An unboxed future is compiled in
+/// every crate that polls it, so the binary and each test crate would recompile the whole node.
 pub type NodeFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A running node.
@@ -131,7 +131,7 @@ struct RunningController {
     server: Server,
     liveness_monitor: BrokerLivenessMonitor,
     registration: ControllerRegistration,
-    /// Applies dynamic configurations, unless the node also has the broker role.
+    /// Applies dynamic configurations on a controller-only node. `None` in combined mode, where the broker does that.
     config_publisher: Option<Worker>,
 }
 
@@ -236,7 +236,7 @@ impl Running {
             let images = running.metadata.watch().0;
             let broker = tokio::select! {
                 biased;
-                // Abort the startup if the node fails meanwhile, so that a broker that cannot write is never unfenced.
+                // Abort startup if the node fails in the meantime: a broker that cannot write must not be unfenced.
                 reason = running.failed() => bail!(reason),
                 started = RunningBroker::start(node, bound, limits, images) => started?,
             };
@@ -270,7 +270,7 @@ impl Running {
         })
     }
 
-    /// Serves a console on the metrics listener, at all paths other than the metrics and health checks.
+    /// Serves the web console on the metrics listener, at every path not used for metrics or health checks.
     pub fn serve_console(&self, console: Arc<dyn web::Pages>) {
         // `set` fails if a console is already installed. Ignore the error and keep that console.
         let _ = self.console.set(console);
@@ -316,9 +316,9 @@ impl Running {
         self.directories.clone()
     }
 
-    /// Waits until the node cannot continue, and returns the reason: the metadata log or all log directories failed, a
-    /// failed directory could not be reported, or an essential task panicked. Exit the process then, so that its
-    /// supervisor and the cluster react.
+    /// Waits until the node cannot continue, and returns the reason. For example, the metadata log or all log
+    /// directories failed, a directory failure could not be reported to the controller, or an essential task panicked.
+    /// The caller should then exit the process, so that the cluster fails over and a supervisor can restart the node.
     pub fn failed(&self) -> NodeFuture<'_, String> {
         Box::pin(self.until_failed())
     }
@@ -369,7 +369,7 @@ impl Running {
         if let Some(controller) = &self.controller {
             controller.registration.abort();
         }
-        // Keep the controller's listener open while its voter shuts down: the other voters need this node's vote to
+        // Keep the controller's listener open until Raft has shut down: the other voters may need this node's vote to
         // elect another leader.
         match &self.metadata {
             Metadata::Voter(quorum) => quorum.shutdown().await,

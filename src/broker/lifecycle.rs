@@ -31,7 +31,8 @@ use crate::text::{text, text_or_null};
 
 /// Interval between heartbeats while the broker waits to be unfenced or to shut down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// Time without a response after which a stopping broker gives up on the controller, and a starting one logs a warning.
+/// How long to wait for the controller. After this time, a controlled shutdown that gets no response is abandoned, and
+/// a broker that is still unregistered logs a warning.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(3);
 /// Time limit of a controlled shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -42,7 +43,7 @@ pub struct BrokerRegistration {
     pub endpoints: Vec<BrokerEndpoint>,
     /// Ids of the broker's online log directories.
     pub log_dirs: Vec<Uuid>,
-    /// Broker epoch before the last clean shutdown, or -1.
+    /// Broker epoch of the previous run if it ended with a clean shutdown; otherwise -1.
     pub previous_epoch: BrokerEpoch,
 }
 
@@ -89,8 +90,8 @@ impl BrokerLifecycle {
         self.ready.load(Ordering::Acquire) && !self.stopping.load(Ordering::Acquire)
     }
 
-    /// Completes only if a failed log directory cannot be reported to the controller in time. Returns the reason to
-    /// stop the node. Stopping gets the broker fenced, so that the partitions in that directory get new leaders
+    /// Completes with an error message if a failed log directory cannot be reported to the controller in time. The
+    /// caller must then stop the node, so that the controller fences it and elects new leaders for its partitions
     /// (KIP-858).
     pub async fn failed(&self) -> String {
         let mut timed_out = self.report_timed_out.subscribe();
@@ -127,9 +128,9 @@ impl BrokerLifecycle {
         }
     }
 
-    /// Sends a heartbeat with the state that the broker requests, and records the controller's response. `report`
-    /// returns the rest of the request. Returns the time until the next heartbeat, which is `interval` unless the
-    /// broker is waiting to be unfenced or to shut down.
+    /// Sends a heartbeat with the state that the broker requests, and records the controller's response. The other
+    /// request fields come from `report`. Returns the time until the next heartbeat: `interval`, or `RETRY_INTERVAL`
+    /// while the broker is waiting to be unfenced or to shut down.
     async fn heartbeat(
         &self,
         controller: &impl ControllerChannel<BrokerHeartbeatRequest>,
@@ -189,7 +190,7 @@ impl HeartbeatSender {
                     }
                     Err(error) => {
                         if !has_warned {
-                            warn!(%error, "a heartbeat to the controller failed; it is retried");
+                            warn!(%error, "a heartbeat to the controller failed; retrying");
                         }
                         has_warned = true;
                         let timeout_ms = node.config().logs.dir_failure_timeout_ms.unsigned_abs();
@@ -202,8 +203,8 @@ impl HeartbeatSender {
                         RETRY_INTERVAL
                     }
                 };
-                // Send a heartbeat as soon as the active controller changes: the new one knows no broker's metadata
-                // offset, and controlled shutdowns wait for the offsets of all brokers.
+                // Send a heartbeat as soon as the active controller changes. The new controller learns each broker's
+                // metadata offset from heartbeats, and needs those offsets to complete a controlled shutdown.
                 let woken = async {
                     tokio::select! {
                         biased;
@@ -273,8 +274,8 @@ impl Node {
                 Ok(response) => {
                     match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
                         ErrorCode::None => break BrokerEpoch(response.broker_epoch),
-                        // Retry: this broker's previous incarnation will soon be fenced (duplicate registration), or
-                        // another controller will take over (NOT_CONTROLLER).
+                        // Both errors are temporary, so retry: this broker's previous incarnation will soon be fenced,
+                        // or another controller will take over.
                         error @ (ErrorCode::DuplicateBrokerRegistration | ErrorCode::NotController) => {
                             error.name().to_owned()
                         }
@@ -285,7 +286,7 @@ impl Node {
             };
             if !has_warned && started.elapsed_ms() >= UNRESPONSIVE_AFTER.as_millis() as u64 {
                 has_warned = true;
-                warn!(reason, "this broker is not registered yet; the registration is retried");
+                warn!(reason, "this broker is not registered with the controller yet; retrying");
             }
             if host::clock::monotonic() >= deadline {
                 bail!("no controller has registered this broker in {timeout_ms} ms: {reason}");
@@ -334,7 +335,7 @@ impl Node {
                 Ok(first..first.saturating_add(i64::from(block.producer_id_len)))
             }
             ErrorCode::NotController => Err(ErrorCode::CoordinatorLoadInProgress),
-            // The error concerns this broker, not the producer, which would treat it as fatal. Let the producer retry.
+            // The producer would treat the controller's error as fatal, so return a retriable one instead.
             error => {
                 warn!(error = error.name(), "the controller refused to allocate producer ids");
                 Err(ErrorCode::CoordinatorLoadInProgress)

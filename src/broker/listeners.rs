@@ -85,7 +85,7 @@ pub async fn limits(config: &NodeConfig, image: &Image) -> Limits {
                 overrides.extend(addresses.iter().map(|address| (address.ip(), (*count).max(0) as u32)));
             }
             Err(error) => {
-                tracing::warn!(host, %error, "max.connections.per.ip.overrides: a host cannot be resolved")
+                tracing::warn!(host, %error, "max.connections.per.ip.overrides: ignoring an unresolvable host")
             }
         }
     }
@@ -105,8 +105,8 @@ pub async fn limits(config: &NodeConfig, image: &Image) -> Limits {
     }
 }
 
-/// Returns the limit configured as `key`, by listener name; unlimited listeners are omitted. The broker-wide value is
-/// the default (`ListenerConnectionQuota`).
+/// Returns the limit configured as `key`, by listener name; unlimited listeners are omitted. A listener without its own
+/// setting uses the broker-wide value (`ListenerConnectionQuota`).
 fn by_listener(config: &NodeConfig, key: &str) -> BTreeMap<String, u32> {
     let listeners = config.listeners.broker().chain(config.listeners.controller());
     let limits = listeners.filter_map(|listener| {
@@ -137,14 +137,14 @@ async fn ip_quotas(image: &Image) -> quotas::Limits {
                     limits.set(EntityPart::Absent, EntityPart::Name(&ip), *quota);
                 }
             }
-            Err(error) => tracing::warn!(host, %error, "connection_creation_rate: a host cannot be resolved"),
+            Err(error) => tracing::warn!(host, %error, "connection_creation_rate: ignoring an unresolvable host"),
         }
     }
     limits
 }
 
-/// Resolves this machine's canonical host name if a listener is advertised under that name. The lookup may be slow and
-/// its result is cached, so call this before any step of the startup that has a timeout.
+/// Resolves this machine's canonical host name if an advertised listener has no host, and caches the result. The lookup
+/// may be slow, so call this before any startup step that has a timeout.
 pub async fn resolve_host_name(config: &NodeConfig) -> anyhow::Result<()> {
     let listeners = &config.listeners;
     let mut advertised = listeners.advertised.iter().chain(&listeners.advertised_controller);

@@ -115,7 +115,7 @@ struct NodePages {
 pub fn naming(config: &NodeConfig) -> anyhow::Result<Naming> {
     let Some(name) = &config.metrics_naming else { return Ok(Naming::default()) };
     let unknown =
-        || format!("{METRICS_NAMING}: {name} is unknown; it may be strimzi, confluent, bitnami or strimzi-reporter");
+        || format!("{METRICS_NAMING}: {name} is unknown; expected strimzi, confluent, bitnami or strimzi-reporter");
     Naming::from_name(name).with_context(unknown)
 }
 
@@ -150,7 +150,8 @@ impl web::Pages for NodePages {
                     None => web::Page::text(StatusCode::OK, "ready"),
                     Some(missing) => web::Page::text(StatusCode::SERVICE_UNAVAILABLE, missing),
                 }),
-                // Disable the console: it connects from this host, so its users would bypass host-based ACLs.
+                // Disable the console, because it would bypass host-based ACLs: its requests come from this node's
+                // address, not from the user's.
                 _ if self.sources.has_acls_with_hosts() => {
                     let message = "the console is disabled because an ACL has a host other than *";
                     Some(web::Page::text(StatusCode::FORBIDDEN, message))
@@ -208,7 +209,7 @@ impl NodePages {
     }
 
     /// If the current quantile window is at least a minute old, starts a new one and returns true. Quantiles cover the
-    /// last one to two minutes.
+    /// current window and the previous one.
     fn starts_interval(&self) -> bool {
         let mut since = self.quantiles_since.lock();
         let is_over = since.elapsed_ms() >= QUANTILES_INTERVAL_MS;

@@ -1,5 +1,4 @@
-//! The state of a running node that request handlers share: published metadata, partitions, configuration, and lookups
-//! in them.
+//! The broker state shared by all request handlers: published metadata, partitions and configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -93,7 +92,8 @@ pub struct Node {
     /// Tasks whose failure stops the node.
     pub tasks: Essential,
     admission: Admission,
-    /// Separate permits for forwarded requests, which hold them for as long as they wait for a controller.
+    /// Separate admission control for forwarded requests, so that they do not hold up other requests while they wait
+    /// for the controller.
     forwarding_admission: Admission,
     /// The TLS configurations of this node's listeners; set at startup.
     pub listener_tls: OnceLock<Vec<ServerTls>>,
@@ -139,11 +139,11 @@ impl ApiRequestHandler for Node {
         admission.run(api, entries, work).await
     }
 
-    /// Follower fetches are urgent, because every acks=all write waits for them.
+    /// Lets follower fetches skip the admission queue for large requests, because every acks=all write waits for them.
     fn is_urgent(&self, context: &Context, entries: usize) -> bool {
-        // Larger requests would occupy a network thread for too long.
+        // An urgent request with more entries than this would occupy a network thread for too long.
         const MAX_ENTRIES: usize = 10_000;
-        // Small requests never wait, so they are spared the checks.
+        // Check the size first: small requests are never queued, so they need no exemption.
         (LONG_REQUEST_ENTRIES..=MAX_ENTRIES).contains(&entries)
             && context.claims_follower_fetch()
             && *context.session().listener == *self.config().listeners.inter_broker
@@ -272,8 +272,8 @@ impl Node {
         Authorization::new(self.authorizer.as_ref(), &self.image.load().image, context)
     }
 
-    /// Returns true if a client may fetch as a follower. Used to schedule a fetch; a denial is audited later, when the
-    /// fetch is handled.
+    /// Returns true if a client may fetch as a follower. This check only affects scheduling; a denial is logged later,
+    /// when the fetch is handled.
     pub fn may_replicate(&self, context: &Context) -> bool {
         self.authorization(context).cluster_or_resource(AclOperation::ClusterAction)
     }
@@ -417,7 +417,7 @@ impl Node {
         alive.map_or(NodeId::NONE, |(id, _)| *id)
     }
 
-    /// Creates a missing topic, as [`auto_create`](crate::auto_topic_creation::auto_create) does for several.
+    /// Auto-creates a single topic; see [`auto_create`](crate::auto_topic_creation::auto_create).
     pub async fn auto_create(&self, name: &TopicName) -> Result<(), ErrorCode> {
         let refused = crate::auto_topic_creation::auto_create(self, std::slice::from_ref(name), None).await;
         refused.into_values().next().map_or(Ok(()), Err)

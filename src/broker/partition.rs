@@ -70,9 +70,9 @@ pub struct Partition {
 enum Role {
     Leader {
         leader: Mutex<Leader>,
-        /// Counts the times that this broker became leader of the partition. A term here is one uninterrupted period of
-        /// leadership, unrelated to Raft. Re-electing the current leader bumps the leader epoch, but does not start a
-        /// new term. Within one term the log is never truncated.
+        /// Identifies one uninterrupted period in which this broker leads the partition (not a Raft term). Re-electing
+        /// the current leader bumps the leader epoch, but does not start a new term. Within one term the log is never
+        /// truncated.
         leader_term: u64,
     },
     Follower {
@@ -172,7 +172,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Makes this broker a follower, or a replica of a partition without leader (`makeFollower`).
+    /// Makes this broker a follower (`makeFollower`). Also called when the partition has no leader.
     pub fn become_follower(&self, epoch: LeaderEpoch) {
         let mut role = self.role.write();
         if let Role::Leader { leader_term, .. } = *role {
@@ -187,8 +187,8 @@ impl Partition {
     /// the ISR must have at least `min.insync.replicas` members (`NotEnoughReplicasException`).
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, also if `epoch` is given and differs from the current leader epoch; NOT_ENOUGH_REPLICAS;
-    /// and the errors of the log.
+    /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or if a given `epoch` is not the current leader epoch;
+    /// NOT_ENOUGH_REPLICAS; and the errors of the log.
     pub fn append(
         &self,
         validated: &Validated,
@@ -234,7 +234,7 @@ impl Partition {
     /// controller if the follower may join the ISR.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH if the follower is not a known replica, and the errors of
+    /// NOT_LEADER_OR_FOLLOWER; UNKNOWN_LEADER_EPOCH if the follower is not a known replica; and the errors of
     /// [`Partition::check_epoch`]. A fetch from another epoch must not count as replication progress, because the
     /// follower may have truncated its log after sending the fetch.
     pub fn on_follower_fetch(&self, fetch: FollowerFetch, claimed: i32) -> Result<Option<IsrChange>, ErrorCode> {
@@ -272,7 +272,7 @@ impl Partition {
         LeaderEpoch(self.leader_epoch.load(Ordering::Acquire))
     }
 
-    /// Stores `min.insync.replicas` for the next leadership change, without applying it to the current leader state.
+    /// Stores `min.insync.replicas` without applying it. The next [`Partition::become_leader`] applies it.
     pub fn set_min_isr(&self, min_insync_replicas: i32) {
         self.min_insync_replicas.store(min_insync_replicas, Ordering::Relaxed);
     }

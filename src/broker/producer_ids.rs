@@ -12,8 +12,8 @@ use crate::node::Node;
 
 /// The number of unused ids at which the next block is requested: a tenth of a block.
 const PREFETCH_AT: i64 = 100;
-/// The maximum wait for a block. It counts from the start of the allocation, so that the waits of successive requests
-/// do not add up while the controller hangs.
+/// The maximum wait for a block, measured from the start of its allocation. If the controller hangs, successive
+/// requests thus share one deadline instead of each waiting this long.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// The producer ids that this broker can hand out.
@@ -48,7 +48,7 @@ impl Blocks {
 }
 
 impl Node {
-    /// Returns an unused producer id. If there is none, as for the first request, waits briefly for a new block.
+    /// Returns an unused producer id. If none is available (after startup, for example), waits briefly for a new block.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS if the allocation fails or takes too long; clients retry.

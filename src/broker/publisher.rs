@@ -74,8 +74,8 @@ impl Node {
         !self.partitions.has_unopened()
     }
 
-    /// Applies the changes from the published image to `image`. On return, the changes are in effect on this broker,
-    /// and responses may report them.
+    /// Applies the changes from the published image to `image`. On return, the changes are in effect on this broker and
+    /// visible to clients.
     pub fn apply_metadata(&self, image: Arc<Image>, offset: i64) {
         let before = self.published();
         let delta = Delta::between(&before.image, &image);
@@ -90,7 +90,8 @@ impl Node {
         self.apply_configs(&image, &delta, has_new_defaults);
         // Publish the image only after the logs are open, so that no handler finds a topic without its log.
         self.publish(Published { image: Image::clone(&image), offset });
-        // Update the quotas only now: this makes housekeeping read the per-IP quotas from the published image.
+        // Update the quotas only after publishing: the housekeeping task reacts to the update by reloading the per-IP
+        // quotas from the published image.
         if delta.client_quotas {
             self.quotas.update(&image);
         }

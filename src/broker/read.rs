@@ -105,7 +105,7 @@ impl FetchResult {
         self.throttled
     }
 
-    /// Replaces UNKNOWN_TOPIC_ID with the error that `instead` returns for the partition's position in the fetch.
+    /// Replaces each UNKNOWN_TOPIC_ID error with `instead(i)`, where `i` is the partition's position in the fetch.
     pub fn replace_unknown_topic_ids(&mut self, instead: impl Fn(usize) -> ErrorCode) {
         for (at, partition) in self.partitions.iter_mut().enumerate() {
             if partition.error == Some(ErrorCode::UnknownTopicId) {
@@ -206,7 +206,7 @@ impl Node {
     }
 }
 
-/// What the read of one partition needs to know about the fetch as a whole.
+/// The request-level state needed to read one partition.
 #[derive(Clone, Copy)]
 struct ReadContext<'a> {
     params: &'a FetchParams,
@@ -304,8 +304,8 @@ fn read_partition(
     Ok(data)
 }
 
-/// Returns the epoch and end offset where the reader's log diverges from this one, if it does: the reader's last
-/// fetched epoch ends at a lower offset in this log, or is missing from it (KIP-595).
+/// Returns the epoch and end offset where the reader's log diverges from this one, or `None` (KIP-595). The logs
+/// diverge if this log lacks the reader's last fetched epoch, or if that epoch ends below the fetch offset.
 fn diverging(partition: &Partition, requested: &FetchPartition) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
     if requested.last_fetched_epoch < 0 {
         return Ok(None);

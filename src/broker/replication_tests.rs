@@ -1,5 +1,5 @@
-//! Replication between two brokers over sockets. One is the leader and the controller; the test publishes metadata to
-//! the other.
+//! Replication between two brokers over sockets. One is both the partition leader and the controller. The other is the
+//! follower, and gets that controller's metadata only when a test passes it on.
 
 mod admission;
 mod alter_log_dirs;
@@ -139,7 +139,7 @@ impl Pair {
         pair
     }
 
-    /// Sends a heartbeat of the follower to the controller.
+    /// Sends a heartbeat to the controller on behalf of the follower.
     async fn send_heartbeat(&self) {
         let event = Event::BrokerHeartbeat(controller::BrokerHeartbeat {
             broker: NodeId(2),

@@ -15,7 +15,7 @@ use crate::apis::{APIS, dispatch};
 use crate::client_quotas::RequestTimer;
 use crate::node::Node;
 
-/// The broker's request handler, as its listeners call it.
+/// The request handler for the broker's listeners.
 pub struct Service(pub Arc<Node>);
 
 impl net::Service for Service {

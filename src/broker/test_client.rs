@@ -9,7 +9,7 @@ use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
 
 const CORRELATION_ID: i32 = 7;
 
-/// A connection with one request in flight.
+/// A connection that sends one request at a time.
 pub struct TestClient {
     requests: RequestSender,
     responses: ResponseReceiver,
@@ -30,8 +30,8 @@ impl TestClient {
         Self { requests, responses }
     }
 
-    /// Encodes a request as version `layout`, sends it with `version` in its header, and returns the response, which
-    /// must decode as version `layout` with no bytes left over.
+    /// Sends a request with `version` in its header, and returns the response. `layout` is the version used to encode
+    /// the request and decode the response. Panics if the response has bytes left over.
     pub async fn send<R: Request>(&mut self, version: i16, layout: i16, request: &R) -> R::Response {
         let name = format!("API {} version {version}", R::KEY);
         let mut frame = BytesMut::from(wire::client::encode_request(request, layout, CORRELATION_ID, "test").unwrap());

@@ -3,8 +3,8 @@
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Returns a free port, a different one on each call. The port is below the ephemeral range, so that no socket of a
-/// parallel test gets it before the node binds it.
+/// Returns a different free port on each call. The port is below the ephemeral range, so the OS cannot assign it to
+/// another test's socket before the node binds it.
 pub fn free_port() -> u16 {
     static CALLS: AtomicU32 = AtomicU32::new(0);
     loop {

@@ -73,7 +73,7 @@ pub struct ThrottledReplicas {
 }
 
 impl ThrottledReplicas {
-    /// Returns whether a partition's replica is throttled as a leader, and as a follower.
+    /// Returns two flags for a partition: whether the leader throttle applies, and whether the follower throttle does.
     pub fn of(&self, partition: PartitionIndex) -> (bool, bool) {
         (self.leader.has(partition), self.follower.has(partition))
     }

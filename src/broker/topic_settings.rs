@@ -27,9 +27,9 @@ impl TopicSettings {
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
         let own = settings(image, &ConfigResource::topic(topic));
         let config = TopicConfig::new(node, &own).or_else(|error| {
-            // Another version of Apache Kafka may have accepted values that are invalid here. Keep the other overrides:
-            // the default retention could delete records that the topic is meant to keep.
-            tracing::warn!(topic, %error, "the topic has invalid configs; the broker's defaults replace them");
+            // The overrides may come from an Apache Kafka version that accepts values which Ottla rejects. Drop only
+            // the invalid ones: dropping them all would restore the default retention, which could delete records.
+            tracing::warn!(topic, %error, "ignoring invalid topic configs; using the broker's defaults for them");
             let mut valid = own.clone();
             valid.retain(|name, value| validate_topic_config(name, value).is_ok());
             TopicConfig::new(node, &valid)
@@ -110,7 +110,7 @@ mod tests {
     fn an_invalid_override_does_not_affect_the_others() {
         let node = NodeConfig::from_settings(config::preset::single_node()).unwrap();
         let mut image = Image::default();
-        // Apache Kafka 3 accepts this segment size.
+        // `segment.bytes=1000` is the invalid override: Apache Kafka 3 accepts it, but it is below Ottla's minimum.
         for (name, value) in [("cleanup.policy", "compact"), ("min.insync.replicas", "2"), ("segment.bytes", "1000")] {
             let record = ConfigRecord {
                 resource_type: metadata::ResourceType::TOPIC.0,

@@ -19,9 +19,8 @@ use self::shard::Services;
 use crate::coordinators::{Coordinators, PendingReply, Runtime, RuntimeConfig};
 use crate::node::Node;
 
-/// Maximum time in milliseconds that a reply waits for the coordinator's write to `__transaction_state` to be
-/// replicated. This is half the clients' default request timeout. Kafka waits for the transaction timeout, by which
-/// time the client has given up.
+/// Timeout for replicating a write to `__transaction_state`. It is half the clients' default `request.timeout.ms`, so
+/// that clients get a reply before they give up. (Kafka uses the transaction timeout, which is usually longer.)
 const COMMIT_TIMEOUT_MS: i64 = 15_000;
 
 /// The transaction coordinators of this broker.
@@ -63,7 +62,7 @@ impl TransactionCoordinators {
         self.notify(&Event::Expire);
     }
 
-    /// Stops all coordinators, before the node stops.
+    /// Stops all coordinators when the node shuts down.
     pub fn resign(&self) {
         self.shards.resign();
     }

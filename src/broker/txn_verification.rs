@@ -58,9 +58,9 @@ impl Node {
                 Ok(errors) => errors.get(&unverified.0.id).copied(),
             };
             match error {
-                // Call `start` again for a new verification guard: the previous transaction's marker may have
-                // invalidated the first guard meanwhile. This is safe: a marker of the current transaction would have
-                // bumped the producer epoch, so the append would be rejected.
+                // Get a new verification guard. Any marker invalidates the guard, and the previous transaction's marker
+                // may have arrived during the call to the coordinator. This cannot reopen the current transaction if it
+                // has ended: its marker would have bumped the producer epoch, so `start` would fail.
                 None if adds_partitions => *result = start(unverified),
                 None => {}
                 Some(ErrorCode::ProducerFenced) => *result = Err(ErrorCode::InvalidProducerEpoch),

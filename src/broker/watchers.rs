@@ -1,6 +1,6 @@
-//! A purgatory for produce and DeleteRecords requests, coordinators and log directory moves
-//! (`DelayedOperationPurgatory`). Instead of polling, an operation parks on a partition and is woken when the partition
-//! changes. Fetches have their own purgatory: see `delayed_fetch`.
+//! A purgatory (`DelayedOperationPurgatory`): instead of polling, an operation parks on a partition and is woken when
+//! the partition changes. Produce requests, DeleteRecords requests, coordinators and log directory moves all wait here.
+//! Fetches have their own purgatory: see `delayed_fetch`.
 
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::sync::{Arc, Weak};

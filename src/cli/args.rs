@@ -10,7 +10,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 #[derive(Debug, Parser)]
 #[command(name = "ottla", version, args_conflicts_with_subcommands = false)]
 pub struct Args {
-    /// The command; without one, a single-node cluster with defaults is run.
+    /// The command to run. The default is to run a single-node cluster.
     #[command(subcommand)]
     pub command: Option<Command>,
     /// Overrides a configuration key, as `key=value`; may be repeated.
@@ -59,7 +59,7 @@ pub enum Command {
 /// Runs a node.
 #[derive(Debug, clap::Args)]
 pub struct Serve {
-    /// A `server.properties` of Apache Kafka.
+    /// The configuration file, in Apache Kafka's `server.properties` format.
     #[arg(long, short, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Overrides a key of the configuration file, as `key=value`; may be repeated.
@@ -79,7 +79,7 @@ pub struct Format {
     /// The cluster id; `random` generates one.
     #[arg(long, short = 't', value_name = "ID")]
     pub cluster_id: String,
-    /// A `server.properties` of Apache Kafka.
+    /// The configuration file, in Apache Kafka's `server.properties` format.
     #[arg(long, short, value_name = "FILE")]
     pub config: PathBuf,
     /// Makes this node the only initial voter of a dynamic quorum.
@@ -113,7 +113,7 @@ pub struct Container {
 /// The brokers to connect to.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Bootstrap {
-    /// Addresses of brokers, of which the first reachable one is used.
+    /// Addresses of brokers; the first reachable one is used.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', required = true)]
     pub bootstrap_server: Vec<String>,
     /// A Kafka client properties file, with `security.protocol`, `sasl.*` and `ssl.*`.
@@ -148,7 +148,7 @@ pub struct Topics {
     /// The replication factor of a new topic; defaults to the broker's setting.
     #[arg(long, default_value_t = -1, hide_default_value = true)]
     pub replication_factor: i16,
-    /// A configuration of a new topic; may be repeated.
+    /// Sets a config on the new topic; may be repeated.
     #[arg(long, value_name = "KEY=VALUE")]
     pub config: Vec<String>,
     /// Does not fail if the topic to create already exists.

@@ -14,8 +14,8 @@ use crate::{Failure, serve};
 /// The cluster id that `apache/kafka` uses if CLUSTER_ID is not set.
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
-/// The log directories that `apache/kafka` and `cp-kafka`, respectively, use if KAFKA_LOG_DIRS is not set. Ottla uses
-/// the first if it exists (in Ottla's image, only if a volume is mounted there), and otherwise the second.
+/// The default log directories of `apache/kafka` and `cp-kafka`, in that order. If KAFKA_LOG_DIRS is not set, Ottla
+/// uses the first one if it exists, or else the second. In Ottla's image, the first exists only as a mounted volume.
 const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
 
 /// The directory in which Kafka's images expect key stores and the files with their passwords.
@@ -56,9 +56,11 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     serve::run(config, || announce(id))
 }
 
-/// Converts variables that name files in [`SECRETS`], such as KAFKA_SSL_KEYSTORE_FILENAME and
-/// KAFKA_SSL_KEYSTORE_CREDENTIALS, to locations and passwords. As in Kafka's images, they apply only if the name of an
-/// advertised listener ends in `SSL`, and those of the trust store only if clients are asked for certificates.
+/// Sets store locations and passwords from variables such as KAFKA_SSL_KEYSTORE_FILENAME and
+/// KAFKA_SSL_KEYSTORE_CREDENTIALS, which name files in [`SECRETS`].
+///
+/// As in Kafka's images, these variables apply only if an advertised listener's name ends in `SSL`. The trust store
+/// variables also need `ssl.client.auth` to be `required` or `requested`.
 fn add_key_stores(settings: &mut config::Settings) -> anyhow::Result<()> {
     let has = |key: &str, text: &str| settings.get(key).is_some_and(|value| value.contains(text));
     if !has("advertised.listeners", "SSL://") {

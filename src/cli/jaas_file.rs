@@ -26,7 +26,7 @@ fn add(settings: &mut Settings, text: &str) -> Result<(), jaas::JaasError> {
     let sections = jaas::parse_file(text)?;
     let listeners = settings.get("listeners").cloned().unwrap_or_default();
     let bound = listeners.split(',').filter_map(|listener| listener.split_once("://")).map(|(name, _)| name);
-    // A broker logs in to the controller listener, which need not be among its own listeners.
+    // Include the controller listeners: a broker needs a login for them even if they are not in its `listeners`.
     let controllers = settings.get("controller.listener.names").cloned().unwrap_or_default();
     for listener in bound.chain(controllers.split_terminator(',')) {
         let listener = listener.trim().to_lowercase();

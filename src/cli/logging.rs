@@ -9,8 +9,8 @@ use tracing_subscriber::{Layer, fmt};
 
 use crate::args::LogFormat;
 
-/// The log levels if RUST_LOG is not set. openraft is turned off because it logs every failed message to an unavailable
-/// voter; the `quorum` crate logs the relevant events itself.
+/// The log levels used if RUST_LOG is not set. openraft's logging is off, because it reports every message that fails
+/// to reach a voter. The `quorum` crate logs the relevant events instead.
 const LEVELS: &str = "info,openraft=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.

@@ -12,8 +12,8 @@ use tools::ProcessEnvironment;
 
 use crate::{Failure, jaas_file};
 
-/// The time that a starting node gets after a signal to finish its startup, so that it can stop cleanly. The wait is
-/// limited because the startup cannot finish while the controllers are down.
+/// The grace period for a signal that arrives during startup. A node that finishes starting within it shuts down
+/// cleanly. The wait must be limited, because startup never finishes while the controllers are down.
 const STARTUP_GRACE: Duration = Duration::from_secs(2);
 
 /// Reads the configuration and runs the node.
@@ -75,9 +75,10 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
     outcome
 }
 
-/// Starts the node, and gives up [`STARTUP_GRACE`] after SIGTERM or Ctrl-C.
+/// Starts the node. After SIGTERM or Ctrl-C, waits at most [`STARTUP_GRACE`] for startup to finish.
 async fn start(config: NodeConfig) -> anyhow::Result<broker::Running> {
-    // Use a separate listener, so that the caller also gets the signal and stops a node that starts in time.
+    // Subscribe to signals separately from the caller. The caller then sees the signal too, and stops the node if
+    // startup finishes within the grace period.
     let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
     let mut starting = broker::Running::start(config);
     let signal = tokio::select! {

@@ -49,7 +49,7 @@ enum Exchange {
 }
 
 impl Login {
-    /// Authenticates to the node `host` on a connection with no request in flight. Returns the time at which to
+    /// Authenticates to the node at `host`. The connection must have no request in flight. Returns the time at which to
     /// re-authenticate, or `None` if the session never expires (KIP-368).
     ///
     /// # Errors

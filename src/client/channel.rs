@@ -76,7 +76,7 @@ impl ReadHalf {
         }
     }
 
-    /// Returns false if the peer has closed the connection, or sent anything that was not read yet.
+    /// Returns false if the peer has closed the connection, or if unread data is waiting.
     pub(crate) fn is_quiet(&self) -> bool {
         match self {
             Self::Plaintext(half) => {

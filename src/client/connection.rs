@@ -10,8 +10,9 @@ use wire::client::{self, ClientRequest, PeerVersions};
 use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login};
 
-/// A connection to another node. After an error it is unusable and must be replaced. However, a call that reaches its
-/// deadline or is cancelled while waiting for its response leaves the connection usable: the late response is skipped.
+/// A connection to another node. It must be replaced after an I/O error or an invalid response. If a call is cancelled
+/// or reaches its deadline while waiting for the response, the connection stays usable: the next call discards the late
+/// response.
 #[derive(Debug)]
 pub struct Connection {
     requests: RequestSender,
@@ -37,7 +38,7 @@ impl Connection {
     /// operating system's default.
     ///
     /// # Errors
-    /// The connection is refused, or not established before the deadline.
+    /// The connection is refused, the TLS handshake or SASL authentication fails, or the deadline passes.
     pub async fn connect(
         host: &str,
         port: u16,
@@ -60,8 +61,8 @@ impl Connection {
         })
     }
 
-    /// Fetches the versions that the peer supports. Later requests are sent in the newest version that both sides
-    /// support.
+    /// Asks the peer which API versions it supports (ApiVersions). Later requests are sent in the newest version that
+    /// both sides support.
     ///
     /// # Errors
     /// The connection broke, the response is invalid, or it does not arrive before the deadline.
@@ -128,7 +129,7 @@ impl Connection {
         client::decode_response::<R>(response, version, id).map_err(|error| self.invalid_response(error))
     }
 
-    /// Sends a frame and returns the response to it, without its length prefix.
+    /// Sends a frame and returns the response, with the length prefix removed.
     async fn exchange(&mut self, frame: &[u8], idle_timeout: Option<Duration>) -> io::Result<Bytes> {
         if self.is_broken {
             return Err(io::Error::new(io::ErrorKind::BrokenPipe, "an earlier request has failed"));

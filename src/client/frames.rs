@@ -16,7 +16,7 @@ use crate::channel::{ReadHalf, WriteHalf};
 /// The maximum number of bytes reserved for a response up front, whatever its length prefix says. The buffer grows as
 /// bytes arrive.
 const INITIAL_BUFFER: usize = 64 << 10;
-/// Length prefix of each response, in bytes.
+/// The size of a response's length prefix, in bytes.
 const PREFIX: usize = 4;
 
 /// The sending half of a connection.
@@ -30,7 +30,7 @@ pub struct RequestSender {
 #[derive(Debug)]
 pub struct ResponseReceiver {
     pub(crate) read: ReadHalf,
-    /// The received part of the next response, length prefix included.
+    /// The bytes of the next response received so far, length prefix included.
     pub(crate) response: BytesMut,
     pub(crate) metrics: Option<Arc<ChannelMetrics>>,
 }
@@ -75,8 +75,8 @@ pub async fn open(
         .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: connection timed out")))?
 }
 
-/// Tries the addresses in turn. Each but the last gets half of the time left until `deadline`, so that an address that
-/// drops packets does not keep the others from being tried. The caller must enforce the deadline itself.
+/// Tries the addresses in turn. An attempt gets half of the time left until `deadline`, so that one unresponsive
+/// address cannot use it all up. The last attempt has no timeout: the caller must enforce the deadline.
 pub(crate) async fn connect_to_any<T, F: Future<Output = io::Result<T>>>(
     mut addresses: Vec<SocketAddr>,
     deadline: Instant,
@@ -116,11 +116,11 @@ impl RequestSender {
 }
 
 impl ResponseReceiver {
-    /// Returns the next response without its length prefix. Has no timeout. Cancel-safe: the received part is kept for
-    /// the next call.
+    /// Returns the next response without its length prefix. Has no timeout. Cancel-safe: a partly received response is
+    /// kept for the next call.
     ///
     /// # Errors
-    /// The connection broke, or the announced length is negative.
+    /// The connection broke, or the length prefix is negative.
     pub async fn next(&mut self) -> io::Result<Bytes> {
         self.read(None).await
     }
@@ -145,7 +145,7 @@ impl ResponseReceiver {
         self.response.is_empty() && self.read.is_quiet()
     }
 
-    /// Reads until the buffer holds `length` bytes of the next response, and no byte of the one after it.
+    /// Reads until the buffer holds `length` bytes of the next response. Never reads beyond that.
     async fn fill(&mut self, length: usize, idle_timeout: Option<Duration>) -> io::Result<()> {
         while self.response.len() < length {
             let (len, missing) = (self.response.len(), length - self.response.len());

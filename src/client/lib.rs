@@ -4,7 +4,7 @@
 //! - [`Connection`] has one request in flight: [`Connection::connect`], then [`Connection::call`]. A request is sent in
 //!   the newest version that every Apache Kafka 4.x supports, without an extra round trip. For other peers, call
 //!   [`Connection::negotiate`] first: requests are then sent in the newest version that both sides support.
-//! - A [`ChannelBuilder`] encrypts each new connection and logs in, as the listener of the other node demands.
+//! - A [`ChannelBuilder`] sets up TLS and SASL on each new connection, if the other node's listener requires them.
 //! - [`connect`] returns the sending and receiving halves of a connection, so that requests can be sent before earlier
 //!   responses have arrived.
 

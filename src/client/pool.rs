@@ -1,4 +1,4 @@
-//! Connections to several nodes, one for each request in flight (`InterBrokerSendThread`).
+//! A pool of connections to other nodes. Each request in flight has its own connection (`InterBrokerSendThread`).
 
 use std::io;
 use std::time::Duration;

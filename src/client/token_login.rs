@@ -17,9 +17,9 @@ const RETRY_MS: i64 = 10_000;
 pub enum TokenSource {
     /// This node creates unsigned tokens itself.
     Unsecured(UnsecuredTokens),
-    /// The path of a file, which another program writes.
+    /// The path of a token file, which another program keeps up to date.
     File(String),
-    /// The URL of an authorization server.
+    /// The URL of an authorization server's token endpoint, and the request to send to it.
     Endpoint(String, TokenRequest),
 }
 
@@ -41,7 +41,7 @@ impl TokenLogin {
         Self { source, rules, current: Mutex::default(), refreshing: Arc::default() }
     }
 
-    /// Returns a valid token. A cached one is returned at once, and refreshed in the background if that is due.
+    /// Returns a valid token. A cached token is returned at once; if a refresh is due, it runs in the background.
     ///
     /// # Errors
     /// No valid token could be retrieved, and the cached token is missing or has expired.
@@ -70,14 +70,14 @@ impl TokenLogin {
         (host::clock::now().0 < token.expires_at_ms).then(|| (token.value.clone(), *refresh_at_ms))
     }
 
-    /// Retrieves and caches a new token. If that fails, returns the old token while it is valid.
+    /// Retrieves and caches a new token. If that fails, returns the old token, unless it has expired.
     async fn refresh(self: Arc<Self>, _refreshing: OwnedMutexGuard<()>) -> io::Result<String> {
         let now = host::clock::now();
         let reason = match self.retrieve(now).await {
             Ok(token) if token.expires_at_ms > now.0 => {
                 let random = host::random::below(1 << 20) as f64 / f64::from(1 << 20);
                 let refresh_at_ms = self.rules.refresh_at_ms(&token, now, random);
-                info!(seconds = (token.expires_at_ms - now.0) / 1_000, "this node has a new token for OAUTHBEARER");
+                info!(seconds = (token.expires_at_ms - now.0) / 1_000, "this node has a new OAUTHBEARER token");
                 return Ok(self.current.lock().insert((token, refresh_at_ms)).0.value.clone());
             }
             Ok(_) => "it has expired".to_owned(),
@@ -87,7 +87,7 @@ impl TokenLogin {
         let mut current = self.current.lock();
         match &mut *current {
             Some((token, refresh_at_ms)) if now.0 < token.expires_at_ms => {
-                warn!(reason, "this node cannot replace its token for OAUTHBEARER yet");
+                warn!(reason, "this node cannot refresh its OAUTHBEARER token; keeping the current one");
                 *refresh_at_ms = now.0 + RETRY_MS;
                 Ok(token.value.clone())
             }
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_endpoint_delays_no_connection_while_the_token_is_valid() {
+    async fn a_slow_endpoint_does_not_delay_connections_while_the_token_is_valid() {
         // Listen but never accept, so that the token refresh hangs.
         let endpoint = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/token", endpoint.local_addr().unwrap());

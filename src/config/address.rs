@@ -120,7 +120,7 @@ pub struct Listener {
     pub port: u16,
 }
 
-/// Parses `NAME://host:port` into the name in upper case, host and port.
+/// Parses `NAME://host:port` into name, host and port. The name is converted to upper case.
 pub(crate) fn listener(entry: &str) -> Result<(String, Option<String>, u16), String> {
     let failed = || format!("Unable to parse {entry} to a broker endpoint");
     let (name, rest) = entry.rsplit_once("://").ok_or_else(failed)?;

@@ -3,7 +3,7 @@
 
 use crate::{ConfigError, Settings, parse_properties, preset};
 
-/// Variables of Kafka's scripts that are not settings of the node.
+/// Environment variables that configure Kafka's startup scripts rather than the node.
 const NOT_SETTINGS: &[&str] = &[
     "KAFKA_VERSION",
     "KAFKA_HEAP_OPTS",
@@ -18,9 +18,9 @@ const NOT_SETTINGS: &[&str] = &[
     "KAFKA_JMX_HOSTNAME",
 ];
 
-/// Returns the settings in `mounted`, the text of a `server.properties`, overridden by environment variables. If
-/// neither sets anything, returns the single-node defaults of the `apache/kafka` image. Otherwise `log_dir` is the
-/// default for `log.dirs`.
+/// Parses `mounted`, the text of a `server.properties`, and applies the environment variables on top. `log_dir` is the
+/// default for `log.dirs`. If there are no settings at all, ignores `log_dir` and returns the single-node defaults of
+/// the `apache/kafka` image.
 ///
 /// # Errors
 /// A value has an invalid escape, or `zookeeper.connect` points to another machine.
@@ -72,8 +72,8 @@ fn on_all_interfaces(advertised: &str) -> String {
     advertised.split(',').map(listener).collect::<Vec<_>>().join(",")
 }
 
-/// If `zookeeper.connect` points to this container, replaces it with the settings for a single-voter quorum. Test
-/// libraries configure a local ZooKeeper for older Kafka images.
+/// If `zookeeper.connect` points to this container, replaces it with the settings for a single-voter quorum. This
+/// supports test libraries that were written for older Kafka images and still configure a local ZooKeeper.
 fn replace_zookeeper(settings: &mut Settings) -> Result<(), ConfigError> {
     let address = settings.remove("zookeeper.connect").unwrap_or_default();
     if !["localhost", "127.0.0.1"].contains(&address.split(':').next().unwrap_or_default()) {

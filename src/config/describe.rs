@@ -83,7 +83,7 @@ impl DescribedConfig {
 pub enum Resource<'a> {
     /// The broker resource of this node: its effective configuration.
     Broker,
-    /// The broker resource without a name: the dynamic defaults of all brokers.
+    /// The broker resource with an empty name (`--entity-default`): the cluster-wide dynamic defaults.
     BrokerDefault,
     /// A topic with its overrides.
     Topic(&'a Settings),
@@ -94,8 +94,8 @@ pub enum Resource<'a> {
 }
 
 /// Returns all configs of a resource, as they apply on this node. The caller removes configs, synonyms and
-/// documentation that were not requested. Invalid overrides, which another version of Apache Kafka may have stored, are
-/// shown as written, so that they can be found and corrected.
+/// documentation that were not requested. Another version of Apache Kafka may have stored overrides that are invalid
+/// here. These are shown as written, so that the operator can correct them.
 ///
 /// # Errors
 /// [`ConfigError`] if a value that the resource inherits from the broker is invalid for the resource.
@@ -182,7 +182,8 @@ fn entry(key: &'static Key, value: Option<String>, source: ConfigSource, synonym
     }
 }
 
-/// Describes the keys of a scope, in the order of Kafka's hash map. Internal keys come first, or are omitted if unset.
+/// Describes the keys of a scope, in the order of Kafka's hash map. Internal keys are listed only if they are set, and
+/// come first.
 fn listed(
     scope: Scope,
     own: &Settings,

@@ -21,10 +21,10 @@ pub enum ConfigError {
         /// The missing key.
         key: &'static str,
     },
-    /// Any other broken rule, such as values that contradict each other.
+    /// Any other validation failure, such as values that contradict each other.
     #[error("{0}")]
     Rule(String),
-    /// As [`Self::Rule`], but Kafka's message has the prefix of Scala's `require`.
+    /// As [`Self::Rule`], but Kafka's message starts with "requirement failed:", from Scala's `require`.
     #[error("requirement failed: {0}")]
     Requirement(String),
     /// A properties file has an invalid `\u` escape.
@@ -40,7 +40,7 @@ impl ConfigError {
         Self::Invalid { key: key.to_owned(), value: value.to_string(), why: why.into() }
     }
 
-    /// Returns the message for the log, without the prefix of [`Self::Requirement`], which matters only on the wire.
+    /// Returns the message for the log. Omits the "requirement failed:" prefix, which only responses need.
     pub fn plain(&self) -> String {
         match self {
             Self::Requirement(text) => text.clone(),

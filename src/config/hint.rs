@@ -29,7 +29,7 @@ const NEWER: &[&str] = &[
 pub enum Hint {
     /// No key is similar.
     None,
-    /// This key is similar, so the unknown one may be a misspelling of it.
+    /// The unknown key may be a misspelling of this one.
     Similar(&'static str),
     /// A newer version of Apache Kafka has the key.
     Newer,

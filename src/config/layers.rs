@@ -1,5 +1,5 @@
-//! The sources of a broker's settings from highest to lowest precedence (KIP-226, `DynamicBrokerConfig`): dynamic
-//! configs of the broker, dynamic defaults of all brokers, `server.properties`, defaults.
+//! The sources of a broker's settings from highest to lowest precedence (KIP-226, `DynamicBrokerConfig`): per-broker
+//! dynamic configs, cluster-wide dynamic defaults, `server.properties`, and built-in defaults.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub type Settings = BTreeMap<String, String>;
 pub struct Layers {
     /// `server.properties` and the command line.
     pub file: Arc<Settings>,
-    /// Dynamic defaults of all brokers, set on the broker resource without a name.
+    /// Cluster-wide dynamic defaults (`--entity-default`).
     pub cluster: Arc<Settings>,
     /// Dynamic configs of this broker.
     pub broker: Arc<Settings>,
@@ -34,7 +34,7 @@ impl Layers {
         Self { file: Arc::new(file), ..Self::default() }
     }
 
-    /// Merges the layers. With `clamped`, dynamic values of `group.*.assignment.interval.ms` are clamped to their
+    /// Merges the layers. If `clamped` is true, dynamic values of `group.*.assignment.interval.ms` are clamped to their
     /// bounds, as on a running broker. Otherwise they are left unchanged, so that validation can reject those that are
     /// out of bounds.
     pub(crate) fn effective(&self, clamped: bool) -> Settings {
@@ -148,7 +148,7 @@ pub(crate) fn usable(settings: &Settings, per_broker: bool) -> (Settings, Vec<St
 #[derive(Debug)]
 pub(crate) struct Resolved {
     values: BTreeMap<&'static str, Value>,
-    /// The values of keys with the prefix of a listener, by their full names.
+    /// The values of listener-prefixed keys, by full name.
     of_listeners: BTreeMap<String, Value>,
     pub(crate) raw: Settings,
 }

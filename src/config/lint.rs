@@ -32,17 +32,17 @@ pub struct Finding {
 
 /// Keys or key prefixes that Apache Kafka 4.0 removed, each with advice for the operator.
 const REMOVED: &[(&str, &str)] = &[
-    ("zookeeper.", "removed in Apache Kafka 4.0, with ZooKeeper"),
+    ("zookeeper.", "removed in Apache Kafka 4.0 along with ZooKeeper"),
     ("inter.broker.protocol.version", "removed in Apache Kafka 4.0; see `ottla cluster features`"),
-    ("log.message.format.version", "removed in Apache Kafka 4.0: there is only one format"),
-    ("log.message.downconversion.enable", "removed in Apache Kafka 4.0: there is only one format"),
+    ("log.message.format.version", "removed in Apache Kafka 4.0: only message format v2 remains"),
+    ("log.message.downconversion.enable", "removed in Apache Kafka 4.0: only message format v2 remains"),
     ("log.message.timestamp.difference.max.ms", "removed in Apache Kafka 4.0; use log.message.timestamp.before.max.ms"),
     ("offsets.commit.required.acks", "removed in Apache Kafka 4.0: it is always -1"),
     ("control.plane.listener.name", "removed in Apache Kafka 4.0; use controller.listener.names"),
     ("delegation.token.master.key", "removed in Apache Kafka 4.0; use delegation.token.secret.key"),
-    ("broker.id.generation.enable", "removed in Apache Kafka 4.0, with ZooKeeper; set node.id"),
-    ("reserved.broker.max.id", "removed in Apache Kafka 4.0, with ZooKeeper"),
-    ("password.encoder.", "removed in Apache Kafka 4.0, with ZooKeeper"),
+    ("broker.id.generation.enable", "removed in Apache Kafka 4.0 along with ZooKeeper; set node.id"),
+    ("reserved.broker.max.id", "removed in Apache Kafka 4.0 along with ZooKeeper"),
+    ("password.encoder.", "removed in Apache Kafka 4.0 along with ZooKeeper"),
 ];
 
 const DEPRECATED: &[(&str, &str)] = &[
@@ -58,7 +58,7 @@ const NOT_USED: &[(&str, &str)] = &[
     ("queued.max.requests", NO_POOLS),
     ("group.coordinator.threads", NO_POOLS),
     ("group.coordinator.background.threads", NO_POOLS),
-    ("num.replica.fetchers", "one connection for each leader is enough"),
+    ("num.replica.fetchers", "a follower always uses one connection per leader"),
     ("client.quota.callback.class", NO_JAVA),
     ("ssl.engine.factory.class", NO_JAVA),
     ("security.providers", NO_JAVA),
@@ -93,7 +93,7 @@ const NOT_USED: &[(&str, &str)] = &[
     ("group.coordinator.cached.buffer.max.bytes", NO_LINGER),
     ("controller.quorum.append.linger.ms", NO_LINGER),
     ("metadata.max.idle.interval.ms", "an idle controller writes no records"),
-    ("controller.quorum.auto.join.enable", "there are no dynamic voters"),
+    ("controller.quorum.auto.join.enable", "adding voters at runtime is not supported"),
     ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "each transaction has its own timer"),
     ("transaction.two.phase.commit.enable", "two-phase commit is not supported"),
     ("unstable.", FOR_TESTS),
@@ -101,9 +101,9 @@ const NOT_USED: &[(&str, &str)] = &[
     ("remote.", NO_TIERS),
     ("log.local.retention.", NO_TIERS),
     ("follower.fetch.last.tiered.offset.enable", NO_TIERS),
-    ("group.share.", "there are no share groups"),
-    ("share.", "there are no share groups"),
-    ("group.streams.", "there are no streams groups"),
+    ("group.share.", "share groups are not supported"),
+    ("share.", "share groups are not supported"),
+    ("group.streams.", "streams groups are not supported"),
 ];
 const NO_POOLS: &str = "there are no thread pools to size";
 const NO_JAVA: &str = "Java classes cannot be loaded";
@@ -113,7 +113,7 @@ const FIXED_TIME: &str = "this timeout or delay is not configurable";
 const NO_PURGING: &str = "there are no purgatories to purge";
 const NO_LINGER: &str = "records are appended immediately";
 const FOR_TESTS: &str = "it exists for Apache Kafka's own tests";
-const NO_TIERS: &str = "there is no tiered storage";
+const NO_TIERS: &str = "tiered storage is not supported";
 
 /// Checks the settings of a file. Findings are in file order, except that those involving several keys come last.
 pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Finding> {

@@ -18,7 +18,7 @@ pub struct Listeners {
     pub all: Vec<Listener>,
     /// The names of the controller listeners, as written in `controller.listener.names`. Brokers connect to the first.
     pub controller_names: Vec<String>,
-    /// The advertised endpoints for clients and brokers. A port of 0 must be replaced by the bound one.
+    /// The advertised endpoints for clients and brokers. A port of 0 must be replaced by the port actually bound.
     pub advertised: Vec<Listener>,
     /// The advertised endpoints for other controllers.
     pub advertised_controller: Vec<Listener>,
@@ -195,8 +195,8 @@ fn inter_broker(
     }
 }
 
-/// Returns the advertised controller endpoints: from `advertised.listeners`, else from `listeners`, with wildcard
-/// addresses replaced by the node's own entry in `controller.quorum.voters`.
+/// Returns the advertised controller endpoints. A listener that is missing from `advertised.listeners` is advertised
+/// with its address from `listeners`.
 fn advertised_controllers(
     r: &Resolved,
     names: &[String],
@@ -221,8 +221,9 @@ fn advertised_controllers(
         let Some(listener) = all.iter().find(|l| l.name == upper && names.contains(&l.name)) else { continue };
         let mut listener = listener.clone();
         if listener.host.as_deref().is_none_or(|host| host == "0.0.0.0") {
-            // A wildcard cannot be advertised: take the node's address in the list of voters, else the machine's host
-            // name.
+            // A wildcard cannot be advertised. For the first controller listener, use this node's address in
+            // `controller.quorum.voters`, if it is listed. Otherwise leave the host unset, which advertises the
+            // machine's host name.
             let known = voter.clone().filter(|_| at == 0);
             listener.port = known.as_ref().map_or(listener.port, |address| address.port);
             listener.host = known.map(|address| address.host);

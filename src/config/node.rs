@@ -23,7 +23,7 @@ const DEFAULT_METRICS_PORT: &str = "9404";
 /// The key that selects the metric naming scheme.
 pub const METRICS_NAMING: &str = "ottla.metrics.naming";
 
-/// The key that enables the console, which is served on the address of [`METRICS_LISTENER`].
+/// The key that enables the web console, which is served on the address of [`METRICS_LISTENER`].
 pub const CONSOLE_ENABLE: &str = "ottla.console.enable";
 
 /// The key for the URL of the schema registry that the console uses.
@@ -34,7 +34,7 @@ const MAX_DECOMPRESSED_MESSAGE_BYTES: &str = "max.decompressed.message.bytes";
 const OWN_KEYS: [&str; 5] =
     [METRICS_LISTENER, METRICS_NAMING, CONSOLE_ENABLE, SCHEMA_REGISTRY_URL, MAX_DECOMPRESSED_MESSAGE_BYTES];
 
-/// The configuration of a node (`KafkaConfig`). [`Self::value`] returns the values of keys that have no field.
+/// The configuration of a node (`KafkaConfig`). Use [`Self::value`] for keys that have no field in this struct.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
     /// `node.id`.
@@ -64,8 +64,8 @@ pub struct NodeConfig {
     pub schema_registry_url: Option<String>,
     /// `ottla.metrics.naming`: the metric naming scheme.
     pub metrics_naming: Option<String>,
-    /// `max.decompressed.message.bytes`, the size limit of a decompressed record. Apache Kafka 4.3.2 and later have
-    /// this key. The `table` module follows 4.3.1, so the key is not declared there. In Ottla the limit is static and
+    /// `max.decompressed.message.bytes`, the size limit of a decompressed record. The key was added in Apache Kafka
+    /// 4.3.2, so it is not in the `table` module, which lists the keys of 4.3.1. In Ottla the limit is static and
     /// applies to all topics.
     pub max_decompressed_message_bytes: i32,
     /// `max.connections.per.ip.overrides`.
@@ -119,7 +119,7 @@ impl NodeConfig {
         Ok(settings)
     }
 
-    /// As [`Self::from_text`], from parsed settings.
+    /// Like [`Self::from_text`], but takes settings that are already parsed.
     ///
     /// # Errors
     /// As [`Self::from_text`].
@@ -128,8 +128,8 @@ impl NodeConfig {
     }
 
     /// Returns a copy of this configuration with new dynamic configs: the cluster-wide defaults in `cluster`, and this
-    /// node's own in `broker`. Read-only keys, invalid values and values that contradict the rest of the configuration
-    /// are ignored, and their names are returned.
+    /// node's own in `broker`. A config is ignored if it is read-only, invalid, or in conflict with other configs. The
+    /// names of the ignored configs are returned too.
     ///
     /// # Errors
     /// [`ConfigError`] if the static configuration is invalid by itself.

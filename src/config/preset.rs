@@ -1,4 +1,4 @@
-//! The settings of a node without a configuration file, both inside and outside a container.
+//! The default settings for a node that is started without a configuration file, in a container or directly.
 
 use crate::Settings;
 

@@ -1,8 +1,8 @@
 //! Configuration providers (KIP-297, KIP-421, `ConfigTransformer`). They replace variables such as `${env:DATA_DIR}`,
 //! `${file:/run/secrets:password}` and `${dir:/run/secrets:password}` before values are parsed.
 //!
-//! If a provider or value is missing, Apache Kafka keeps the variable as text. Here it is an error, since a log
-//! directory named `${env:DATA_DIR}` is never intended.
+//! If a provider or value is missing, Apache Kafka keeps the variable as text. Ottla reports an error instead, since a
+//! log directory named `${env:DATA_DIR}` is never intended.
 
 use std::collections::BTreeMap;
 
@@ -128,7 +128,7 @@ fn resolve(
 }
 
 impl Provider {
-    /// Looks up the variable `of`, which has the form `key` or `path:key`.
+    /// Looks up a variable. The argument `of` has the form `key` or `path:key`.
     fn value(&self, of: &str, environment: &dyn Environment) -> Result<String, String> {
         let (path, key) = of.split_once(':').unwrap_or(("", of));
         match self {

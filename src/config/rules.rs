@@ -8,7 +8,7 @@ use crate::layers::Resolved;
 use crate::synonyms::listener_key;
 use crate::topic::TopicConfig;
 
-/// Checks all rules. Follows Kafka's order where that determines which error is reported first.
+/// Checks all rules. The checks follow Kafka's order, so that the same error is reported if several rules are violated.
 pub(crate) fn check(node: &NodeConfig) -> Result<(), ConfigError> {
     let r = &*node.resolved;
     groups(r)?;

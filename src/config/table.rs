@@ -31,7 +31,7 @@ mod transactions;
 mod txn_verification;
 
 /// The broker keys. Keep them in Kafka's order of declaration: DescribeConfigs lists keys in the order of a Java hash
-/// map, where the order of declaration decides among names in the same bucket.
+/// map, and keys in the same bucket appear in the order in which they were declared.
 static BROKER: &[&[Key]] = &[
     remote_storage::ROWS,
     server::ROWS,

@@ -29,7 +29,7 @@ impl Deref for TopicConfig {
 }
 
 impl TopicConfig {
-    /// Returns the configuration of a topic with these overrides on this node.
+    /// Builds a topic's configuration by applying `overrides` on top of the node's values.
     ///
     /// # Errors
     /// [`ConfigError`] if an override is invalid. The controller never accepts invalid overrides.
@@ -53,8 +53,8 @@ impl TopicConfig {
         self.internal_segment_bytes.unwrap_or(self.segment_bytes)
     }
 
-    /// Returns the maximum age of the active segment in milliseconds. In compacted topics `max.compaction.lag.ms`
-    /// limits it, as the active segment is never compacted.
+    /// Returns the maximum age of the active segment in milliseconds. For a compacted topic, the age is capped at
+    /// `max.compaction.lag.ms`, because a segment must be rolled before it can be compacted.
     pub fn max_segment_ms(&self) -> i64 {
         match self.compact && self.max_compaction_lag_ms > 0 {
             true => self.max_compaction_lag_ms.min(self.segment_ms),

@@ -52,7 +52,7 @@ pub(crate) const fn between(min: f64, max: f64) -> Validator {
     Validator::Range(Some(min), Some(max))
 }
 
-/// A list of any entries without duplicates.
+/// Returns a validator that accepts any list of non-empty entries.
 pub(crate) const fn list() -> Validator {
     Validator::List { of: &[], empty: true, null: false }
 }
@@ -200,8 +200,8 @@ fn is_duration(text: &str) -> bool {
     units(days, "D") && units(time, "HMS") && !(days.is_empty() && time.is_empty())
 }
 
-/// Returns whether the string is a sequence of numbers with units. Each unit of `order` may occur at most once, in the
-/// order given. Only seconds may have a fraction.
+/// Returns whether the string is a sequence of numbers with units. `order` lists the valid unit letters. They must
+/// appear in that order, each at most once. Only seconds may have a fraction.
 fn units(mut text: &str, order: &str) -> bool {
     let mut left = order;
     while !text.is_empty() {

@@ -1,4 +1,4 @@
-//! Typed values of configuration keys, parsed and printed as by Kafka.
+//! Typed values of configuration keys, parsed and printed the same way as in Kafka.
 
 use std::collections::BTreeSet;
 
@@ -15,12 +15,13 @@ pub enum Value {
     Whole(i64),
     /// DOUBLE.
     Double(f64),
-    /// LIST, with trimmed entries. Duplicates are removed where Kafka removes them.
+    /// LIST, with trimmed entries. As in Kafka, duplicates are removed only if the key has a list validator.
     List(Vec<String>),
 }
 
 impl Key {
-    /// Parses and validates a value of this key. Error messages use `name` for the key.
+    /// Parses and validates a value of this key. Error messages refer to the key as `name`, which may include a
+    /// listener prefix.
     ///
     /// # Errors
     /// [`ConfigError`] with the message of Kafka's `ConfigException`.
@@ -46,7 +47,7 @@ impl Key {
         }
     }
 
-    /// Parses a value by the key's type, without the validator.
+    /// Parses a value as the key's type, without running the validator.
     fn read(&self, name: &str, text: &str) -> Result<Value, ConfigError> {
         let trimmed = trim(text);
         let not_a_number = || ConfigError::invalid(name, text, format!("Not a number of type {}", self.kind.name()));
@@ -129,7 +130,7 @@ impl Value {
         }
     }
 
-    /// Formats the value for error messages, where Kafka prints lists as Java's `List.toString`.
+    /// Formats the value for error messages. Lists are printed as `[a, b]`, as in Kafka.
     pub(crate) fn for_error(&self) -> String {
         match self {
             Self::List(list) => format!("[{}]", list.join(", ")),

@@ -1,4 +1,4 @@
-//! Admin actions. Each is an `ottla` command: its page shows a dry run, and runs the command once the user confirms.
+//! Admin actions. Each action page shows a dry run of an `ottla` command, then runs the command once the user confirms.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, ToolError};
@@ -133,7 +133,7 @@ async fn show(request: &Request, cluster: Cluster, action: Action) -> Result<Mar
             Some((command, Ok(report))) => {
                 pre.output { (report.text()) }
                 @if request.is_form {
-                    @if report.has_failures() { p.bad { "It failed, at least in part." } } @else { p.good { "Done." } }
+                    @if report.has_failures() { p.bad { "Some or all changes failed." } } @else { p.good { "Done." } }
                 } @else {
                     form method="post" action=(request.path) {
                         @for (name, value) in &request.parameters { input type="hidden" name=(name) value=(value); }
@@ -167,8 +167,8 @@ fn seek(request: &Request) -> Result<Action, Failure> {
         None => command,
     };
     let targets = [
-        ("earliest", "the first records"),
-        ("latest", "the end"),
+        ("earliest", "the earliest offset"),
+        ("latest", "the latest offset"),
         ("time", "a time, such as 2026-01-31T12:00:00"),
         ("offset", "an offset"),
         ("shift", "shift by a number of offsets"),
@@ -234,7 +234,7 @@ fn move_replicas(request: &Request) -> Result<Action, Failure> {
     let fields = html! {
         input type="hidden" name="topic" value=(topic);
         (field(request, "brokers", "Spread over the brokers", "such as 1,2,3"))
-        (field(request, "replicas", "Replicas of each partition", "as many as now"))
+        (field(request, "replicas", "Replicas of each partition", "unchanged"))
     };
     Ok(Action {
         title: format!("Move the replicas of {topic}"),
@@ -294,7 +294,7 @@ fn configure(request: &Request) -> Result<Action, Failure> {
 fn allow(request: &Request) -> Result<Action, Failure> {
     let [principal, operation, resource] = access(request)?;
     let command = Command::new(["acl", "add"]).option("allow-principal", principal).option("operation", operation);
-    let title = format!("Allow {operation} on {resource} to {principal}");
+    let title = format!("Allow {operation} on {resource} for {principal}");
     access_change(title, command, resource)
 }
 
@@ -319,7 +319,7 @@ fn access_change(title: String, mut command: Command, resource: &str) -> Result<
             command.option(kind, name)
         }
         None if resource == "cluster" => command.flag("cluster"),
-        _ => return Err(Failure::NotFound(format!("{resource} is not a resource"))),
+        _ => return Err(Failure::NotFound(format!("{resource} is not a valid ACL resource"))),
     };
     Ok(Action { title, section: "Access", back: "/access".to_owned(), fields: None, command: Some(command) })
 }

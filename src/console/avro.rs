@@ -9,7 +9,8 @@ use serde_json::{Map, Value, json};
 
 /// The maximum nesting depth of a value.
 const MAX_DEPTH: usize = 64;
-/// The maximum size of a decoded value, in bytes. A few input bytes can expand to many nulls or long field names.
+/// The maximum size of a decoded value, in bytes. Without a limit, a few input bytes could expand into a huge array,
+/// because nulls and field names take no space in the encoding.
 const MAX_DECODED_BYTES: usize = 4 << 20;
 /// The approximate memory overhead of each decoded value, in bytes.
 const VALUE_BYTES: usize = 40;

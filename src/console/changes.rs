@@ -1,4 +1,4 @@
-//! The history of leaders, ISRs and brokers.
+//! The history of leader, ISR and broker state changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -83,8 +83,8 @@ pub fn table(changes: &[VisibleChange]) -> Markup {
 fn partitions(shown: &VisibleChange) -> Markup {
     let listed: Vec<_> = shown.partitions.iter().filter_map(|at| shown.change.listed.get(*at)).collect();
     let (first, others) = listed.split_at(listed.len().min(SHOWN));
-    // A large change lists only its first partitions. Count the rest only if the user can see all the listed ones.
-    // Otherwise the count could include topics that are hidden from the user.
+    // A large change lists only its first partitions. If any of those is hidden from the user, unlisted partitions may
+    // be hidden too, so do not reveal how many there are.
     let is_complete = shown.partitions.len() == shown.change.listed.len();
     let unlisted = if is_complete { shown.change.partitions - listed.len() } else { 0 };
     html! {

@@ -8,7 +8,8 @@ use web::Request;
 use crate::layout::{self, Column, link};
 use crate::{Clients, Failure};
 
-/// The metrics in the client list: column title and name suffix. If several series match, the maximum is shown.
+/// The metric columns of the client list, as (title, metric name suffix). If several of a client's metrics have the
+/// suffix, the largest value is shown.
 const SHOWN: [(&str, &str); 3] = [
     ("Latency in ms", "_request_latency_avg"),
     ("Errors per second", "_record_error_rate"),
@@ -16,8 +17,8 @@ const SHOWN: [(&str, &str); 3] = [
 ];
 
 pub async fn page(request: &Request, mut cluster: Cluster, clients: Option<&Clients>) -> Result<Markup, Failure> {
-    // The page shows the clients of all users, so it requires Describe on the cluster. Check that permission by sending
-    // ListPartitionReassignments, which requires it too, and discard the result.
+    // The page shows the clients of all users, so it requires Describe on the cluster. ListPartitionReassignments needs
+    // the same permission, and is sent here only as an authorization check.
     queries::reassignments(&mut cluster).await?;
     let clients = clients.map(|clients| clients()).unwrap_or_default();
     if let Some(id) = request.parameter("id") {

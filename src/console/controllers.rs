@@ -44,7 +44,7 @@ fn table(nodes: &[&QuorumNode]) -> Markup {
                 @match node.lag_ms {
                     Some(..1_000) => "now",
                     Some(lag) => { (layout::number(lag / 1_000)) " s ago" }
-                    None => span.bad { "never since the controller started" }
+                    None => span.bad { "not since the controller started" }
                 }
             },
         ]

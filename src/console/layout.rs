@@ -46,7 +46,7 @@ pub fn page(title: &str, section: &str, content: &Markup) -> Markup {
     }
 }
 
-/// Returns a page with a message, for errors.
+/// Renders an error page.
 pub fn message(text: &str) -> Markup {
     page("Not available", "", &html! { p { (text) } })
 }
@@ -156,7 +156,7 @@ pub fn number_if_known(value: Option<i64>) -> String {
     value.map_or_else(|| "–".to_owned(), number)
 }
 
-/// Formats a size in the largest unit in which the number is at least 1, such as `1.5 MiB`.
+/// Formats a byte count as a human-readable size, such as `1.5 MiB`.
 pub fn bytes(bytes: i64) -> String {
     let mut size = bytes as f64 / 1024.0;
     if size < 1.0 {

@@ -1,7 +1,7 @@
 //! The broker's web console.
 //!
 //! Each page is rendered on the server from [`tools::queries`], with the user's permissions: the console logs in to the
-//! broker with the user's name and password, like any client. Pages need no scripts.
+//! broker with the user's name and password, like any client. Pages use no JavaScript.
 //!
 //! [`Console`] implements [`web::Pages`]. Most other modules render one or two pages.
 
@@ -87,7 +87,7 @@ impl Console {
         Self { clients: Some(clients), ..self }
     }
 
-    /// Adds the history of leaders, ISRs and brokers.
+    /// Sets the callback that returns recent leader, ISR and broker state changes.
     pub fn with_changes(self, changes: Changes) -> Self {
         Self { changes: Some(changes), ..self }
     }
@@ -108,8 +108,9 @@ impl Console {
         outcome
     }
 
-    /// Returns true if `host` is an IP address, `localhost` or the listener's host name. This prevents DNS rebinding: a
-    /// website could point its own name at this address, and read the pages that need no login.
+    /// Returns true if `host` is an IP address, `localhost` or the listener's host name. Rejecting other names prevents
+    /// DNS rebinding, in which a malicious website points its domain at this broker to read a console that requires no
+    /// login.
     fn is_called_by_own_name(&self, host: &str) -> bool {
         let name = host.trim_start_matches('[').trim_end_matches(']');
         let own = self.listener.address.rsplit_once(':').map_or("", |(host, _)| host);

@@ -1,4 +1,4 @@
-//! The home page: the problems of the cluster, and its brokers.
+//! The home page: cluster health problems and the list of brokers.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, Health, ListedBroker};
@@ -15,7 +15,7 @@ pub async fn page(mut cluster: Cluster) -> Result<Markup, Failure> {
         (problems(&health))
         h2 { "Brokers" }
         (table(&health.listed_brokers))
-        p { a href=(link("/configs", &[("type", "broker")])) { "Configurations of all brokers" } }
+        p { a href=(link("/configs", &[("type", "broker")])) { "Cluster-wide broker defaults" } }
     };
     Ok(layout::page("Overview", "Overview", &content))
 }

@@ -7,8 +7,8 @@ use serde_json::{Map, Value, json};
 /// The maximum nesting depth of a message.
 const MAX_DEPTH: usize = 32;
 
-/// Decodes the bytes after the schema registry prefix: the message indexes, then the fields. Returns `None` if the
-/// bytes are not a valid message.
+/// Decodes the bytes that follow the schema id in Confluent's wire format. Returns `None` if the bytes are not a valid
+/// message.
 pub fn decode(bytes: &[u8]) -> Option<Value> {
     let mut reader = Reader(bytes);
     // Skip the message indexes, which locate the message type in the schema. They are zigzag varints: a count, then one

@@ -73,8 +73,8 @@ fn form(request: &Request, topic: &str) -> Markup {
 
 fn summary(found: &SearchResult) -> String {
     let (shown, searched) = (layout::number(found.records.len() as i64), layout::number(found.searched as i64));
-    let rest = if found.is_complete { "there are no older ones" } else { "there are older ones" };
-    format!("Shown: {shown}, the newest first. Read: {searched}; {rest}.")
+    let rest = if found.is_complete { "there are no older matches" } else { "there may be older matches" };
+    format!("Showing {shown} of {searched} records searched, newest first; {rest}.")
 }
 
 /// Returns the URL of the next page. Paging needs a single partition: there is no order across partitions.

@@ -51,8 +51,8 @@ fn summary(partitions: &[PartitionState]) -> Markup {
             p.good { "All replicas of " (number(partitions.len())) " partitions are in sync." }
         } @else {
             p {
-                "Of " (number(partitions.len())) " partitions "
-                span.bad[without_leader > 0] { (number(without_leader)) " have no leader" } ", "
+                "Of " (number(partitions.len())) " partitions, "
+                span.bad[without_leader > 0] { (number(without_leader)) " have no leader" } " and "
                 span.bad[under_replicated > 0] { (number(under_replicated)) " are under-replicated" } "."
             }
         }

@@ -128,7 +128,7 @@ async fn records_are_found_by_key_and_shown_as_text() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn foreign_host_names_are_rejected_if_no_login_is_required() {
+async fn unknown_host_names_are_rejected_if_no_login_is_required() {
     let (_dir, running, console) = start(&[]).await;
     for (host, status) in
         [("127.0.0.1", StatusCode::OK), ("[::1]", StatusCode::OK), ("example.com", StatusCode::FORBIDDEN)]
@@ -251,7 +251,7 @@ async fn configurations_are_shown_beside_their_defaults_and_changed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn avro_values_are_decoded_with_the_schema_of_a_registry() {
+async fn avro_values_are_decoded_with_a_schema_from_the_registry() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     let registry = host::task::spawn_thread("registry", move || {

@@ -22,7 +22,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
         @if !blocking.transactions.is_empty() {
             (table(&blocking.transactions))
         } @else if blocking.unchecked.is_empty() {
-            p.good { "No open transaction keeps records from consumers with isolation.level=read_committed." }
+            p.good { "No open transaction is blocking consumers with isolation.level=read_committed." }
         }
         h2 { "Transactional ids" }
         (filter)
@@ -35,7 +35,7 @@ fn table(transactions: &[BlockingTransaction]) -> Markup {
     let columns = [
         Column::Text("Partition"),
         Column::Number("Since offset"),
-        Column::Number("Offsets waiting"),
+        Column::Number("Blocked offsets"),
         Column::Text("Transactional id"),
         Column::Text("Last record"),
         Column::Text(""),

@@ -54,8 +54,8 @@ impl Controller {
         Decision::atomic(records, Reply::Bootstrap(Ok(())))
     }
 
-    /// Returns the record that makes this node's static `min.insync.replicas` the cluster-wide default. Eligible leader
-    /// replicas require one value for all brokers (KIP-966).
+    /// Returns the record that makes this node's static `min.insync.replicas` the cluster-wide default. The eligible
+    /// leader replicas feature (KIP-966) requires the same value on all brokers.
     pub(crate) fn cluster_min_isr(&self) -> ConfigRecord {
         let value = self.config.node.value(MIN_ISR).and_then(config::Value::as_i64).unwrap_or(1);
         ConfigRecord {

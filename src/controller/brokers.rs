@@ -8,11 +8,12 @@
 //! Unfenced            -> Fenced               it asks to be fenced
 //! Unfenced            -> ControlledShutdown   it asks to shut down and leads partitions
 //! Fenced, Unfenced    -> ShutdownNow          it asks to shut down and leads no partition
-//! ControlledShutdown  -> ShutdownNow          it leads no partition, and active brokers have applied the new leaders
+//! ControlledShutdown  -> ShutdownNow          it leads no partition, and all active brokers know the new leaders
 //! any                 -> Fenced               its session expires, or there is evidence that its process has ended
 //! ```
 //!
-//! A broker in `ShutdownNow` is recorded as fenced. After a controlled shutdown only a new registration can unfence it.
+//! A broker in `ShutdownNow` is recorded as fenced. After a controlled shutdown, a broker must register again before it
+//! can be unfenced.
 
 use std::collections::BTreeSet;
 
@@ -91,7 +92,7 @@ impl Controller {
         match now {
             BrokerState::Fenced if request.want_shut_down => BrokerState::ShutdownNow,
             // Stay fenced: a broker that has begun a controlled shutdown must register again to be unfenced. This
-            // heartbeat was sent before the shutdown request, but arrived after it.
+            // heartbeat does not ask to shut down, so it must be a delayed one from before the shutdown.
             BrokerState::Fenced if image.brokers.get(&request.broker).is_some_and(|it| it.in_controlled_shutdown) => {
                 now
             }
@@ -198,15 +199,15 @@ fn reports_failed_directory(image: &Image, request: &BrokerHeartbeat) -> bool {
 enum BrokerState {
     Fenced,
     Unfenced,
-    /// Holds the metadata offset that all active brokers must apply before this broker may stop; `None` in the decision
-    /// that starts the shutdown.
+    /// Holds the metadata offset that all active brokers must apply before this broker may stop. The offset is `None`
+    /// only while the heartbeat that starts the shutdown is being handled.
     ControlledShutdown(Option<Offset>),
     ShutdownNow,
 }
 
 impl BrokerState {
     /// Returns the broker's current state. The progress of a controlled shutdown is kept only in memory: a new active
-    /// controller treats the broker as `Unfenced` until it asks to shut down again.
+    /// controller assumes `Unfenced` until the broker asks to shut down again.
     fn of(broker: &RegisterBrokerRecord, session: &BrokerSession) -> Self {
         match (broker.fenced, session.controlled_shutdown_offset) {
             (true, _) => Self::Fenced,

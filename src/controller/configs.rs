@@ -22,8 +22,8 @@ use crate::{
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
 const LONGEST_VALUE: usize = i16::MAX as usize;
-/// The maximum total size of the resource names in the records of one request. There is one record per changed key, and
-/// each repeats the name of its resource.
+/// The maximum number of bytes of resource names that one request may write. A name counts once per changed key,
+/// because each key gets its own record.
 const MAX_NAME_BYTES: usize = 8 << 20;
 
 impl Controller {
@@ -85,7 +85,7 @@ impl Controller {
     ) -> Result<Vec<ConfigRecord>, ApiError> {
         let current = to_settings(image.config(resource));
         let mut wanted = current.clone();
-        // Ignore stored keys that only other versions of Kafka know, or they would make every change invalid
+        // Ignore stored keys that this version does not support. Otherwise every change would fail validation
         // (`SupportedConfigChecker`). Brokers accept unknown keys anyway.
         if let Some(scope) = scope(resource.kind).filter(|scope| *scope != Scope::Broker) {
             wanted.retain(|name, _| config::key(scope, name).is_some());
@@ -112,8 +112,9 @@ impl Controller {
             }
             records.push(record);
         }
-        // In Kafka, a broker validates broker configs before it forwards the request. To return the same error, run
-        // `validate` before `check_record` for a broker resource, and after it for the others.
+        // In Kafka, a broker validates broker configs before it forwards the request. So run `validate` before
+        // `check_record` for brokers, and after it for other resources. A request that fails both checks then gets the
+        // same error as in Kafka.
         let broker_first = resource.kind == ResourceType::BROKER;
         if broker_first {
             self.validate(image, resource, &current, &wanted)?;
@@ -177,7 +178,7 @@ impl Controller {
 /// Returns the configs of a resource after `changes`, without validating their values.
 ///
 /// # Errors
-/// The error with which the controller rejects a malformed change.
+/// Fails if a change is malformed, with the same error that the controller would return.
 pub fn altered_configs(
     resource: &ConfigResource,
     mut configs: config::Settings,
@@ -224,7 +225,7 @@ fn apply_operation(
         let items = value.trim_end_matches(',').split_terminator(',').chain(value.is_empty().then_some(""));
         parts.extend(items.filter(|part| present.insert(*part)));
     } else {
-        // Count the items of `value`: each removes only one occurrence from the old list.
+        // Each item of `value` removes only one occurrence from the old list, so count how often each is listed.
         let mut to_remove: BTreeMap<&str, usize> = BTreeMap::new();
         value.split(',').for_each(|part| *to_remove.entry(part).or_default() += 1);
         parts.retain(|part| match to_remove.get_mut(*part) {

@@ -38,8 +38,8 @@ impl Controller {
         Decision::of(records, Reply::AssignReplicas(Ok(results)))
     }
 
-    /// Removes the broker from the ISR of the `lost` partitions: those whose replica on that broker is now assigned to
-    /// an offline directory.
+    /// Removes the broker from the ISR of the `lost` partitions, because its replicas of them are now assigned to an
+    /// offline directory.
     fn leave_offline_directories(
         &mut self,
         image: &Image,

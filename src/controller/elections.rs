@@ -1,5 +1,4 @@
-//! Leader elections: after a broker's state changed, and on request (ElectLeaders, KIP-460). Preferred leader elections
-//! also run periodically.
+//! Leader elections. They run when a broker's state changes, on request (ElectLeaders, KIP-460), and periodically.
 
 use metadata::records::PartitionChangeRecord;
 use metadata::{Image, Partition, Record, Topic};
@@ -87,7 +86,7 @@ impl Controller {
         Decision::of(records, Reply::ElectLeaders(results))
     }
 
-    /// Elects preferred leaders where another replica leads (`maybeBalancePartitionLeaders`). Returns true if
+    /// Moves partition leadership back to the preferred replicas (`maybeBalancePartitionLeaders`). Returns true if
     /// [`MAX_ELECTIONS`] was reached and more elections may be needed.
     pub(crate) fn balance_leaders(&mut self, image: &Image, records: &mut Vec<Record>) -> bool {
         let defaults = self.effective_config.election_defaults(image);

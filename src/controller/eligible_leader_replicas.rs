@@ -1,8 +1,8 @@
 //! Updates the eligible leader replicas (ELRs, KIP-966) after a change of `min.insync.replicas`.
 //!
-//! A replica stays eligible as long as no record can be committed without it: the partition has no leader, or its ISR is
-//! smaller than `min.insync.replicas`. This differs from Kafka, which clears the ELRs whenever that config changes, so
-//! that leaderless partitions then need an unclean election.
+//! A partition keeps its ELR if it has no leader, or if its ISR is smaller than the new `min.insync.replicas`. Such a
+//! partition cannot commit records, so the ELR members miss nothing. Kafka instead clears the ELRs whenever that config
+//! changes, which leaves leaderless partitions in need of an unclean election.
 
 use metadata::records::{ClearElrRecord, ConfigRecord, PartitionChangeRecord};
 use metadata::{Image, Partition, Record, ResourceType, Topic};
@@ -13,8 +13,7 @@ use crate::configs::MIN_ISR;
 use crate::effective_config::ElectionDefaults;
 
 impl Controller {
-    /// Returns the config records, followed by records that clear the ELRs that a new `min.insync.replicas`
-    /// invalidates.
+    /// Returns the config records. If they change `min.insync.replicas`, appends records that clear the stale ELRs.
     pub(crate) fn with_cleared_elr(&mut self, image: &Image, records: Vec<ConfigRecord>) -> Vec<Record> {
         let changes: Vec<_> = records.iter().filter(|it| it.name == MIN_ISR && image.has_elr()).cloned().collect();
         let mut all: Vec<_> = records.into_iter().map(Record::from).collect();
@@ -28,7 +27,8 @@ impl Controller {
             if change.resource_type == ResourceType::TOPIC.0 {
                 match after.topic(&change.resource_name) {
                     Some(topic) => all.extend(outdated_in_topic(&after, topic, &defaults)),
-                    // The topic is being created and is not in the image yet. It has no ELR to keep, so clear all.
+                    // The topic is being created and is not in the image yet. It has no ELR yet, so a ClearElrRecord
+                    // for the whole topic is safe.
                     None => all.push(clear(&change.resource_name)),
                 }
             } else if after.topics().all(|topic| kept(&after, topic, &defaults).next().is_none()) {

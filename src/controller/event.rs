@@ -17,7 +17,7 @@ pub use partitions::*;
 /// An event. It carries all random values needed to process it, such as topic ids and seeds for replica placement.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// Writes the first records of a new cluster, and aborts any metadata transaction that was left open.
+    /// Writes the bootstrap records if the cluster is new, and aborts any metadata transaction that was left open.
     Bootstrap(Bootstrap),
     /// CreateTopics.
     CreateTopics(CreateTopics),
@@ -69,8 +69,8 @@ pub enum Event {
     Limited(LimitedClient, Box<Event>),
     /// AllocateProducerIds: a broker needs a block of producer ids (KIP-730).
     AllocateProducerIds(AllocateProducerIds),
-    /// Runs the periodic tasks: expired sessions, preferred and unclean elections. The reply contains the delay until
-    /// the next tick. Submit ticks only if brokers send heartbeats; otherwise every broker would be fenced.
+    /// Runs the periodic tasks, such as expiring broker sessions and electing preferred leaders. The reply contains the
+    /// delay until the next tick. Submit ticks only if brokers send heartbeats; otherwise every broker would be fenced.
     Tick,
 }
 
@@ -261,7 +261,7 @@ pub struct FeatureUpdate {
 /// The permitted direction of a feature update (`FeatureUpdate.UpgradeType`), with its number on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpgradeType {
-    /// Any other number, which is rejected.
+    /// A number other than 1, 2 or 3. The update is rejected.
     Unknown,
     /// To a higher level (1).
     Upgrade,

@@ -135,8 +135,8 @@ impl Controller {
         })
     }
 
-    /// Returns records that ensure a cluster-wide `min.insync.replicas` and remove per-broker overrides, as eligible
-    /// leader replicas require (`maybeGenerateElrSafetyRecords`).
+    /// Returns records that set a cluster-wide `min.insync.replicas` if there is none, and remove its per-broker
+    /// overrides. The ELR feature requires both (`maybeGenerateElrSafetyRecords`).
     fn elr_safety_records(&self, image: &Image) -> Vec<Record> {
         let of_brokers = || image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::BROKER);
         let sets =

@@ -12,7 +12,7 @@
 //! 2. Submit [`Event::Bootstrap`] first. It writes the records of a new cluster, or aborts a metadata transaction that
 //!    an earlier controller left open.
 //! 3. Submit [`Event::Tick`] at once, and again after the `next_tick_ms` of [`Reply::Tick`]. Put ticks and heartbeats
-//!    in one queue, so that broker sessions do not age while heartbeats cannot be processed.
+//!    in the same queue, so that a tick cannot overtake a waiting heartbeat and expire that broker's session.
 //! 4. Submit [`Event::BrokerUnreachable`] while this node's own connections to a broker show that the broker's process
 //!    has ended.
 //! 5. Submit all other requests as they arrive. Each one gets exactly one [`Effect::Reply`] with its [`Token`].
@@ -94,7 +94,7 @@ impl Controller {
         Self { config, effective_config, sessions, periodic, partition_quota }
     }
 
-    /// Restarts the broker sessions and the periodic tasks. Called when this node becomes the active controller.
+    /// Resets the broker sessions and the periodic task timers. Called when this node becomes the active controller.
     pub fn become_active(&mut self) {
         self.sessions.clear();
         self.periodic = periodic_tasks::PeriodicTasks::default();

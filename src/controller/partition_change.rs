@@ -40,12 +40,12 @@ impl BrokerChange {
 /// The kind of an election (`PartitionChangeBuilder.Election`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Election {
-    /// Keeps the leader if possible, else elects the first live replica of the ISR, or of the eligible leader replicas
-    /// if the ISR is empty.
+    /// Keeps the leader if possible. Otherwise elects the first live replica that is in the ISR. If the ISR is empty,
+    /// chooses from the eligible leader replicas instead.
     Online,
-    /// As [`Election::Online`], but prefers the first replica to the current leader.
+    /// As [`Election::Online`], but tries the preferred replica before the current leader.
     Preferred,
-    /// As [`Election::Online`], and elects any live replica as the last resort.
+    /// As [`Election::Online`], but elects any live replica as a last resort.
     Unclean,
 }
 
@@ -80,7 +80,7 @@ struct Elected {
 }
 
 impl<'a> PartitionChange<'a> {
-    /// Returns a change that only elects a leader if one is needed.
+    /// Returns a change that starts from the partition's current state. It elects a leader if one is needed.
     pub(crate) fn new(image: &'a Image, partition: &'a Partition, min_isr: usize) -> Self {
         Self {
             image,
@@ -129,7 +129,8 @@ impl<'a> PartitionChange<'a> {
                 }
             }
         }
-        // Bump the leader epoch, by setting the leader field, so that a removed replica cannot keep fetching.
+        // Bump the leader epoch so that a removed replica cannot keep fetching. Setting the leader field bumps the
+        // epoch even if the leader stays the same.
         if record.leader == SAME_LEADER && !contains_all(&self.replicas, &old.replicas) {
             record.leader = old.leader;
         }
@@ -156,8 +157,8 @@ impl<'a> PartitionChange<'a> {
     /// Returns the eligible leader replicas: former ISR members that still have all committed records, because the ISR
     /// has been below `min_isr` ever since they left (KIP-966).
     ///
-    /// Kafka's list keeps brokers that a reassignment has removed from the partition. Such brokers can never be
-    /// elected, so they are dropped here.
+    /// Kafka keeps brokers in the ELR even after a reassignment has removed them from the partition. Such brokers can
+    /// never be elected, so they are dropped here.
     fn eligible_leader_replicas(&self) -> Vec<NodeId> {
         if self.isr.len() >= self.min_isr {
             return vec![];
@@ -256,7 +257,8 @@ fn update_last_known_leader(record: &mut PartitionChangeRecord, old: &Partition)
     }
 }
 
-/// Returns whether the broker's replica is in an online log directory, as far as is known.
+/// Returns whether the broker's replica is in an online log directory. A replica whose directory is not yet assigned
+/// counts as online.
 pub(crate) fn is_replica_online(image: &Image, partition: &Partition, id: NodeId) -> bool {
     partition.directory(id).is_some_and(|directory| image.has_online_dir(id, directory))
 }

@@ -17,7 +17,7 @@ pub(crate) struct PartitionQuota {
     current: Option<Current>,
 }
 
-/// The client, time and resulting throttle time of the event being processed.
+/// The quota context of the event being processed.
 struct Current {
     client: LimitedClient,
     now: Timestamp,

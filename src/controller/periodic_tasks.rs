@@ -17,7 +17,7 @@ pub(crate) struct PeriodicTasks {
     next_token_expiration: Option<Elapsed>,
 }
 
-/// The records of the decision so far, and an image to which the first `replayed` of them are applied.
+/// The records that a tick has produced so far. The first `replayed` records have been applied to `image`.
 struct Draft {
     image: Image,
     records: Vec<Record>,
@@ -49,8 +49,8 @@ impl Controller {
         Decision::of(draft.records, Reply::Tick { next_tick_ms })
     }
 
-    /// Fences one broker, using an image that includes the earlier fencings of this tick: a leadership that has just
-    /// moved to this broker must move again.
+    /// Fences one broker. Applies this tick's earlier records first, because fencing another broker may have just made
+    /// this one a leader.
     fn fence_expired(&mut self, draft: &mut Draft, id: NodeId) {
         draft.replay_new_records();
         if let Some(broker) = draft.image.brokers.get(&id).cloned() {

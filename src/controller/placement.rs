@@ -50,14 +50,14 @@ pub(crate) fn has_uncordoned_dir(broker: &RegisterBrokerRecord) -> bool {
     }
 }
 
-/// Returns whether new replicas may be placed on the broker. A broker that was fenced during its controlled shutdown is
-/// treated like any other fenced broker.
+/// Returns whether new replicas may be placed on the broker. Fenced brokers qualify. A broker in controlled shutdown
+/// does not, until it has been fenced.
 fn is_usable(broker: &RegisterBrokerRecord) -> bool {
     (broker.fenced || !broker.in_controlled_shutdown) && has_uncordoned_dir(broker)
 }
 
-/// Returns the directory of a new replica (`ClusterControlManager.defaultDir`). A broker with several directories
-/// chooses one later.
+/// Returns the directory of a new replica (`ClusterControlManager.defaultDir`). If the broker has several directories,
+/// the replica stays unassigned until the broker chooses one.
 pub(crate) fn default_directory(image: &Image, broker: NodeId) -> DirectoryId {
     match image.brokers.get(&broker).map(|broker| broker.log_dirs.as_slice()) {
         Some([]) => Uuid::MIGRATING_DIR,

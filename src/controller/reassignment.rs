@@ -66,8 +66,8 @@ impl Controller {
         let replicas = remaining(&partition.replicas);
         let mut isr = remaining(&partition.isr);
         if isr.is_empty() {
-            // Only replicas that are being added are in sync. Cancelling would lose the records that only they have,
-            // so allow it only if unclean leader election is enabled.
+            // The whole ISR consists of replicas that are being added. Cancelling removes them and may lose records, so
+            // it requires unclean leader election to be enabled.
             let Some(first) = replicas.first() else {
                 return Err(invalid("Invalid replica assignment: addingReplicas contains all replicas."));
             };
@@ -111,8 +111,8 @@ impl Controller {
         let removing = difference(&partition.replicas, target);
         let adding = difference(target, &partition.replicas);
         change.replicas = target.iter().chain(&removing).copied().collect();
-        // Always overwrite `removing`. Kafka keeps the old list if the new one is empty, and then removes
-        // replicas that are in the new target.
+        // Overwrite `removing` even if the new list is empty. Kafka keeps the old list in that case, and so wrongly
+        // removes replicas that are in the new target.
         change.removing = removing;
         // If the new target adds nothing, keep the `adding` list of any reassignment already in progress, so that
         // cancelling still removes those replicas.
@@ -164,8 +164,8 @@ pub(crate) fn completed(
     }
     let (replicas, isr) = (without(replicas, removing), without(isr, removing));
     let left_empty = !removing.is_empty() && (replicas.is_empty() || isr.is_empty());
-    // A replica that an earlier reassignment added and this one removes is in both `adding` and `removing`. Do not wait
-    // for it to catch up (Kafka waits forever).
+    // A replica is in both `adding` and `removing` if this reassignment removes it while an earlier one was still
+    // adding it. Do not wait for it to catch up (Kafka waits forever).
     let adding = without(adding, removing);
     let all_new_in_sync = adding.iter().all(|id| isr.contains(id));
     // If the replication factor decreases, wait until all remaining replicas are in sync. Completing earlier would

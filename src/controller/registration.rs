@@ -94,11 +94,11 @@ impl Controller {
     }
 
     /// Returns whether a new incarnation may register before the session of the previous one expires. Apache Kafka
-    /// always makes a broker wait after a crash. Here two conditions replace the wait:
+    /// always makes a broker wait after a crash. Ottla skips the wait if both of these conditions hold:
     ///
-    /// - The new incarnation has a log directory of the previous one. Only one process can lock it, but that is
-    ///   not enough, since a copy of the disk has the same directory id.
-    /// - The previous process has ended, as far as is known ([`crate::sessions::BrokerSessions::has_ended`]).
+    /// - The new incarnation has one of the previous incarnation's log directories, which only one process can lock at
+    ///   a time. This alone is not enough, since a copy of the disk has the same directory id.
+    /// - The previous process is presumed to have ended ([`crate::sessions::BrokerSessions::has_ended`]).
     ///
     /// The broker in the controller's own process is exempt from both conditions, since it restarts with the
     /// controller. The exemption ends once that broker has sent a heartbeat to this active controller.

@@ -7,7 +7,8 @@ use model::{BrokerEpoch, ErrorCode, NodeId, PartitionIndex, ProducerId, Timestam
 
 use crate::ApiError;
 
-/// The reply to the event of the same name. An outer `Err` rejects the request as a whole.
+/// The reply to the event of the same name. Where results are nested, the outer `Err` means that the whole request was
+/// rejected.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     /// The metadata log is bootstrapped.
@@ -147,7 +148,7 @@ pub struct CreatedConfig {
     /// The source of the value, as on the wire (`DescribeConfigsResponse.ConfigSource`): 1 topic, 2 dynamic broker,
     /// 3 dynamic default broker, 4 static broker, 5 default.
     pub source: i8,
-    /// True if the key is read-only: only a restart changes it.
+    /// True if the config cannot be changed dynamically.
     pub read_only: bool,
     /// True if the value is sensitive.
     pub sensitive: bool,

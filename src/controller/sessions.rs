@@ -16,9 +16,8 @@ pub(crate) type Elapsed = i64;
 /// A broker's process is presumed dead after this many missed heartbeat intervals. This allows a live broker to lose
 /// one heartbeat and send the next one late.
 const MISSED_HEARTBEATS: i64 = 3;
-/// A broker's process is presumed dead if a new active controller gets no heartbeat from it within this time; live
-/// brokers send one at once. After a cluster-wide power failure there is no other evidence, as no node saw the broker
-/// die.
+/// A broker's process is presumed dead if a new active controller gets no heartbeat from it within this time. Live
+/// brokers send one at once. This rule is needed after a cluster-wide power failure, when no node saw the broker die.
 const FIRST_HEARTBEAT_MS: i64 = 500;
 
 /// The sessions of brokers.
@@ -34,8 +33,8 @@ pub(crate) struct BrokerSessions {
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerSession {
     pub(crate) epoch: BrokerEpoch,
-    /// The time of the last heartbeat. Before the first one, the time at which this controller found the broker
-    /// unfenced in the metadata. `None` for a broker that has only registered.
+    /// The time of the last heartbeat. Until one arrives, this is the time at which this controller first saw the
+    /// broker as unfenced, or `None` if the broker is newly registered.
     last_contact: Option<Elapsed>,
     /// True if the broker has sent a heartbeat to this active controller.
     has_sent_heartbeat: bool,
@@ -43,8 +42,8 @@ pub(crate) struct BrokerSession {
     pub(crate) metadata_offset: Offset,
     /// The offset of the broker's registration record; `None` if an earlier active controller wrote it.
     pub(crate) registration_offset: Option<Offset>,
-    /// The offset of the last record written at the start of the broker's controlled shutdown; `None` if it is not
-    /// shutting down.
+    /// The offset of the last record written when the broker entered controlled shutdown; `None` if the broker is not
+    /// in controlled shutdown.
     pub(crate) controlled_shutdown_offset: Option<Offset>,
     /// True if the controller has allowed the broker to shut down: its process has ended or is about to.
     pub(crate) may_shut_down: bool,

@@ -1,22 +1,22 @@
-//! Fencing of brokers whose process has provably ended, before their session expires. Apache Kafka always waits for the
-//! session timeout.
+//! Fences a broker early if its process has provably ended. Apache Kafka always waits for the session timeout.
 //!
 //! Only a timeout detects a broker that is slow, paused or partitioned. A killed process is different: its machine's
 //! kernel closes all its connections and refuses new ones. A paused process keeps its connections, and its kernel
 //! accepts new ones for it. A network partition causes only silence. So a broker is fenced once there is [`Evidence`]
-//! of a closed connection and of a refused one:
+//! of both a closed connection and a refused one, provided that:
 //!
-//! - both for the registered incarnation, identified by its broker epoch;
-//! - both within [`EVIDENCE_WINDOW_MS`], and no heartbeat since the first;
+//! - both reports are about the registered incarnation, identified by its broker epoch;
+//! - they arrive within [`EVIDENCE_WINDOW_MS`] of each other, with no heartbeat in between;
 //! - no earlier evidence against this incarnation has proved wrong.
 //!
 //! The last condition prevents repeated leader changes where a proxy or a firewall closes and refuses connections in
 //! place of the broker. Such a broker is fenced once and unfenced by its next heartbeat. From then on, evidence against
 //! it is ignored and only the session timeout applies.
 //!
-//! A broker that restarts within milliseconds may be listening again before any connection is refused, but does not
-//! respond until it has registered. This silence is no reason for fencing, since a slow broker looks the same. But the
-//! silence does allow a new incarnation on the same disk to register at once ([`Suspicion::proves_restart`]).
+//! A broker that restarts within milliseconds may be listening again before any connection is refused. Until it has
+//! registered, it accepts connections but does not respond ([`Evidence::NotServing`]). A slow broker looks the same, so
+//! the controller does not fence on this evidence. It does, however, let a new incarnation on the same disk register at
+//! once ([`Suspicion::proves_restart`]).
 
 use machine::EventContext;
 use metadata::Image;
@@ -31,8 +31,8 @@ const EVIDENCE_WINDOW_MS: i64 = 2_000;
 /// process ended.
 const LATE_HEARTBEAT_MS: i64 = 500;
 
-/// Evidence from this node's connections that a broker's process has ended. Submit it to the controller repeatedly for
-/// as long as the broker stays unreachable.
+/// A report that a broker's process appears to have ended, based on this node's connections to it. Submit the report to
+/// the controller repeatedly for as long as the broker stays unreachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerUnreachable {
     /// The broker.

@@ -32,7 +32,7 @@ pub use handlers::{APPLIED, METADATA_TOPIC};
 use observers::Observers;
 pub use service::ControllerService;
 
-/// The controller of this node. Handles requests if it is the active one, else responds with NOT_CONTROLLER.
+/// This node's controller. Unless it is the active controller, it rejects metadata changes with NOT_CONTROLLER.
 pub struct ControllerNode {
     me: Weak<Self>,
     /// `None` on a broker-only node, which never becomes the active controller.

@@ -62,10 +62,10 @@ async fn register(
     controllers.until_applied(is_registered).await;
 }
 
-/// Returns false if the metadata version is known to be too old for registrations.
+/// Returns true if the metadata version supports controller registration, or is not known yet.
 ///
-/// A controller that has lost its log must not wait for metadata. The leader notices the loss only when it replicates
-/// its next record, and in an idle cluster that record is this registration.
+/// A controller that has lost its log does not know the version, and could wait for it forever. The leader notices the
+/// loss only when it replicates a new record, and an idle cluster writes none until this controller registers.
 fn may_register(image: &Image) -> bool {
     image.metadata_version().is_none_or(MetadataVersion::has_controller_registration)
 }

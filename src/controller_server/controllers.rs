@@ -39,8 +39,8 @@ pub use voter_transport::VoterTransport;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of forwarded client requests in flight.
 const MAX_FORWARDED: usize = 64;
-/// The maximum time that a response waits for this broker to publish the request's metadata change: half of the
-/// clients' default request timeout.
+/// The maximum time that a response is held back until this broker has published the metadata change. This is half of
+/// the clients' default request timeout.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Finds the active controller and sends requests to it.
@@ -49,8 +49,8 @@ pub struct Controllers {
     node_id: NodeId,
     status: watch::Receiver<Status>,
     images: watch::Receiver<AppliedImage>,
-    /// End offset of the metadata that this node's broker has published (made visible to clients): the offset after the
-    /// last record.
+    /// The offset after the last metadata record that this node's broker has published, that is, made visible to
+    /// clients.
     published: watch::Sender<Offset>,
     pool: Pool,
     /// Each forwarded request holds a permit. Requests beyond `MAX_FORWARDED` wait for one.
@@ -59,7 +59,7 @@ pub struct Controllers {
     request_timeout: Duration,
 }
 
-/// Reason why a request to the controller has no response.
+/// The reason why a request to the controller got no response.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     /// No controller is known to be active, or another one became active during the request.
@@ -260,8 +260,8 @@ impl Controllers {
         }
     }
 
-    /// Forwards a request if another node is the active controller. Retries until the timeout or a permanent error.
-    /// After that, the request is left to this node's own controller, which builds the error response.
+    /// Forwards a request, with retries, if another node is the active controller. On a timeout or a permanent error,
+    /// returns [`ForwardResult::Local`] so that this node's own controller builds the error response.
     async fn forward_to_remote<R: Request>(&self, context: &Context, request: &R) -> ForwardResult {
         let deadline = host::clock::monotonic().plus(self.request_timeout);
         loop {
@@ -291,9 +291,8 @@ impl Controllers {
         }
     }
 
-    /// Sends a request in an Envelope, and waits until this broker has published the change that the response reports.
-    /// Returns `None` if the receiver is not the active controller, and [`ForwardResult::Local`] after an error that a
-    /// retry would only repeat.
+    /// Sends a request in an Envelope, and waits until this broker has published the resulting metadata change. Returns
+    /// `None` if the receiver is not the active controller, and [`ForwardResult::Local`] after a permanent error.
     async fn send_envelope<R: Request>(
         &self,
         context: &Context,
@@ -315,8 +314,8 @@ impl Controllers {
             code => {
                 let error = code.map_or("an unknown error", ErrorCode::name);
                 tracing::warn!(controller = %address.node, error, "the controller rejected a forwarded request");
-                // Only UNSUPPORTED_VERSION is about the client's request. Other errors, such as a failed authorization,
-                // are about this broker, and would mislead the client.
+                // Pass on only UNSUPPORTED_VERSION, which concerns the client's request. Other errors, such as a failed
+                // authorization, concern this broker and would mislead the client.
                 let code = code.filter(|it| *it == ErrorCode::UnsupportedVersion);
                 let context = context.with_forwarding_error(code.unwrap_or(ErrorCode::UnknownServerError));
                 return Ok(Some(ForwardResult::Local(context)));

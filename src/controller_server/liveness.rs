@@ -1,5 +1,5 @@
-//! Background tasks of a controller: detecting dead brokers from their connections before their sessions time out, and
-//! sending periodic ticks to the active controller.
+//! Background tasks of a controller. Probes keep a connection to each broker, to detect a dead broker before its
+//! session times out. Periodic ticks make the active controller check for expired sessions.
 
 mod connection;
 mod probe;
@@ -44,8 +44,8 @@ impl BrokerLivenessMonitor {
     }
 }
 
-/// Every controller watches the brokers, so that a new active controller already knows if a broker died together with
-/// the previous active controller. This happens when one process has both roles.
+/// Runs the probes and sends the ticks. Standby controllers run probes too, because in combined mode a broker can die
+/// together with the active controller. The next active controller then already knows that the broker is dead.
 async fn run(quorum: Arc<Quorum>, node_id: NodeId, mut stopped: oneshot::Receiver<()>) {
     let mut probes = Probes::new(quorum.clone(), node_id);
     tokio::select! {
@@ -70,8 +70,9 @@ async fn tick_while_active(quorum: &Quorum) {
     }
 }
 
-/// Sends the ticks on which the controller expires broker sessions. Ticks and broker heartbeats share the controller's
-/// event queue, so no session times out while that queue is stalled. Returns once the quorum has failed or shut down.
+/// Sends the ticks that make the controller check for expired broker sessions. Ticks wait in the same event queue as
+/// broker heartbeats, so a stalled queue does not cause sessions to expire. Returns once the quorum has failed or shut
+/// down.
 async fn send_ticks(quorum: &Quorum) {
     loop {
         let pause = match quorum.submit(Event::Tick).await {

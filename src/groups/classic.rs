@@ -1,8 +1,8 @@
 //! Classic groups, whose leader computes the assignment (`ClassicGroup`).
 //!
 //! A group with members or pending members is a [`ClassicGroup`]: soft state, which is kept only in memory. It holds
-//! more than the group's metadata record in `__consumer_offsets`, which describes only the last generation. Any other
-//! classic group exists only as that record.
+//! more than the group's metadata record in `__consumer_offsets`, which describes only the last generation. An empty
+//! group without pending members exists only as that record.
 //!
 //! States and transitions:
 //!
@@ -31,9 +31,9 @@ use crate::{Decision, GroupId, Groups, Record, Response, Settings, Token};
 pub(crate) use group::{ClassicGroup, GroupState};
 pub(crate) use member::Member;
 
-/// The maximum time that a new member's first JoinGroup stays parked, regardless of its session timeout. A parked
-/// member sends no heartbeats, so without this limit it could stay in the group long after its client is gone
-/// (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
+/// The maximum time that a new member's first JoinGroup stays parked, regardless of its session timeout. A member sends
+/// no heartbeats while it waits for the response, so without this limit it could stay in the group long after its
+/// client is gone (`CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`).
 const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1000;
 
 /// The parts of the coordinator that a classic group uses while it handles an event.

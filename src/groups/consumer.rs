@@ -1,12 +1,13 @@
 //! Consumer groups: the coordinator computes the assignment (KIP-848).
 //!
-//! Members send their subscription and the partitions they own with ConsumerGroupHeartbeat. A changed subscription or
-//! topic bumps the group epoch. For a new group epoch a target assignment is computed. Each member then reconciles
-//! towards its target in steps: it revokes partitions before they are assigned to other members.
+//! In ConsumerGroupHeartbeat, members report their subscriptions and the partitions they own. A change to a
+//! subscription or to a subscribed topic bumps the group epoch, and the coordinator computes a new target assignment.
+//! Each member then reconciles towards its target in steps: it revokes partitions before they are assigned to other
+//! members.
 //!
 //! A heartbeat runs through these modules: `session` opens a `Draft` (a working copy of the group), `heartbeat` updates
-//! the member, `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` takes the
-//! member's next step, and `session` writes the draft's records.
+//! the member, `subscription` bumps the group epoch, `target` computes the target assignment, `reconcile` moves the
+//! member one step towards its target, and `session` writes the draft's records.
 
 pub mod assignor;
 mod check;

@@ -29,8 +29,8 @@ pub enum Event {
     ClusterView(Arc<ClusterView>),
     /// Topics were deleted, so their committed offsets are deleted too.
     TopicsDeleted(Vec<(TopicName, TopicId)>),
-    /// Deletes the offsets of topics whose [`Event::TopicsDeleted`] had no effect because the coordinator was loading
-    /// or could not write. Sent once after the partition is loaded.
+    /// Deletes leftover offsets of deleted topics. Offsets are left over if the coordinator was loading or could not
+    /// write at the time of [`Event::TopicsDeleted`]. Sent once after the partition is loaded.
     DeleteOrphanedOffsets,
     /// Deletes expired offsets, offsets of deleted topics, and groups that are left empty. Sent every
     /// `offsets.retention.check.interval.ms`.
@@ -50,8 +50,8 @@ pub struct ClusterView {
     deleted: rpds::QueueSync<TopicId>,
     /// The offset of the metadata image. Stored as the version in ConsumerGroupRegularExpression records.
     pub version: i64,
-    /// The metadata offset at the view's creation, and the number of topic changes since. The offset distinguishes a
-    /// rebuilt view, whose count restarts at 0.
+    /// The metadata offset at the view's creation, and the number of topic changes since. The count alone would be
+    /// ambiguous, because it restarts at 0 when the view is rebuilt.
     changes: (i64, u64),
     /// The metadata offset at the view's creation, and the number of topics created since.
     creations: (i64, u64),

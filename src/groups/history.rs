@@ -1,4 +1,5 @@
-//! The history of each group: why it rebalanced, in plain words (KIP-800 and the log lines of `GroupMetadataManager`).
+//! The history of each group: why it rebalanced, in plain words. It includes the reasons that clients give (KIP-800).
+//! Kafka's `GroupMetadataManager` writes such information to the broker log.
 //!
 //! The history is kept only in memory and is lost when the coordinator moves. Its size is bounded, whatever clients
 //! send: by [`MAX_EVENTS`] per group, [`MAX_TEXT`] per string, and [`MAX_BYTES`] for all groups together.

@@ -15,9 +15,9 @@
 //!
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
 //!
-//! Architecture invariant: an event changes each group at most once, because its records change the [`State`] only
-//! after the event. A change that must be visible within the same event belongs in soft state: the fields of
-//! [`Groups`].
+//! Architecture invariant: an event changes each group at most once. Records are applied to the [`State`] only after
+//! the event has been handled, so a second change would not see the first. A change that must be visible within the
+//! same event belongs in soft state: the fields of [`Groups`].
 
 mod classic;
 pub mod consumer;
@@ -171,7 +171,7 @@ impl Machine for Groups {
             Event::Expire => {
                 offsets::delete_orphaned_offsets(state, &self.cluster, &mut out);
                 self.consumer.retain_consumer_groups(state);
-                // Use the earlier of the two clocks: expiring late is safer than expiring early.
+                // Use the earlier of the wall and steady clocks: expiring late is safer than expiring early.
                 self.expire(state, at.wall.min(at.now), &mut out);
             }
         }
@@ -198,9 +198,9 @@ impl Machine for Groups {
         }
     }
 
-    /// Responses never wait for an earlier coordinator's records to commit: even while the ISR is below its minimum,
-    /// members must keep their partitions and new consumers must be able to fetch offsets. Losing those records is
-    /// safe: members rejoin, and the offset commits were never acknowledged.
+    /// Responses never wait for an earlier coordinator's records to commit. Otherwise, while the ISR is below
+    /// `min.insync.replicas`, members would lose their partitions and new consumers could not fetch offsets. Losing
+    /// those records is safe: members rejoin, and any offset commits in the records were never acknowledged.
     fn record_scope(_: &Record) -> Scope {
         Scope::Independent
     }
@@ -210,7 +210,7 @@ impl Machine for Groups {
     }
 }
 
-/// Returns the scope of an event, which determines the uncommitted records that its responses wait for. A group's
+/// Returns the scope of an event: its responses wait for uncommitted records in that scope. A group's
 /// members and its offsets are separate scopes, so that heartbeats and joins do not wait for offset commits to
 /// replicate.
 fn scope(event: &Event) -> Scope {

@@ -42,7 +42,7 @@ pub struct Offsets {
     committed: Map<GroupId, ByTopic<CommittedOffset>>,
     /// Pending offsets of open transactions, by producer.
     pending: Map<ProducerId, Map<GroupId, ByTopic<CommittedOffset>>>,
-    /// The producers whose open transactions contain an offset for a partition.
+    /// For each group and partition, the producers that have a pending offset in an open transaction.
     open_transactions: Map<GroupId, ByTopic<Map<ProducerId, ()>>>,
     /// The number of offset records that were replayed.
     sequence: u64,

@@ -30,7 +30,8 @@ schema! {
 }
 
 impl ConsumerProtocolSubscription {
-    /// Returns the topics of a subscription, or `None` if it is malformed. The topics come first in every version.
+    /// Returns the topics of a subscription, or `None` if it is malformed. Any version can be decoded as version 0,
+    /// because later versions only append fields.
     pub(crate) fn topics_of(bytes: &Bytes) -> Option<Vec<TopicName>> {
         let mut bytes = bytes.clone();
         bytes.try_get_i16().ok()?; // Skip the version.
@@ -40,7 +41,7 @@ impl ConsumerProtocolSubscription {
 
 impl ConsumerProtocolAssignment {
     /// Returns the partitions of an assignment, or `None` if the bytes are malformed or empty (as for a member without
-    /// an assignment). The partitions come first in every version.
+    /// an assignment). Any version can be decoded as version 0, because all versions start with the same fields.
     pub fn partitions_of(bytes: &Bytes) -> Option<Vec<TopicPartition>> {
         let mut bytes = bytes.clone();
         bytes.try_get_i16().ok()?; // Skip the version.

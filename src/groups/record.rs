@@ -13,10 +13,10 @@ use crate::records::*;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The key is missing, or too short to hold the record type.
-    #[error("a key in __consumer_offsets is too short for a record type")]
+    #[error("a key in __consumer_offsets is too short to hold the record type")]
     NoType,
     /// The key is malformed.
-    #[error("the key of a {name} cannot be read: {source}")]
+    #[error("cannot decode a record key of type {name}: {source}")]
     Key {
         /// The name of the key's schema in Kafka.
         name: &'static str,
@@ -24,7 +24,7 @@ pub enum RecordError {
         source: DecodeError,
     },
     /// The value is malformed, or of an unsupported version.
-    #[error("the value of a {name} version {version} cannot be read: {source}")]
+    #[error("cannot decode a record value of type {name}, version {version}: {source}")]
     Value {
         /// The name of the value's schema in Kafka.
         name: &'static str,
@@ -55,7 +55,7 @@ pub enum BatchKind {
 
 macro_rules! records {
     ($( $(#[$doc:meta])* $name:ident($key:ident, $value:ident); )*) => {
-        /// One record: a key with its value, or `None` for a tombstone.
+        /// One record: a key and its value. The value is `None` for a tombstone.
         ///
         /// Records of share and streams groups have no variant; they stay in the log unread.
         #[derive(Clone, PartialEq)]
@@ -195,7 +195,7 @@ impl Record {
         }
     }
 
-    /// The version of the value that Kafka 4.3 writes (`GroupCoordinatorRecordHelpers`).
+    /// Returns the schema version for encoding the value, the same as in Kafka 4.3 (`GroupCoordinatorRecordHelpers`).
     fn version(&self) -> i16 {
         match self {
             Self::OffsetCommit(_, Some(value)) | Self::TxnOffsetCommit(_, _, value) => {

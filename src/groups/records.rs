@@ -1,7 +1,7 @@
 //! Schemas of the records of `__consumer_offsets` that this crate reads and writes, in the notation of
 //! [`wire::schema`](mod@wire::schema).
 //!
-//! Key and value have the same type number; a missing value is a tombstone.
+//! The number after `key` in a schema is the record type. A record without a value is a tombstone.
 
 mod classic;
 mod consumer;

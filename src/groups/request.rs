@@ -1,8 +1,8 @@
 //! Requests to a coordinator, independent of API versions. Each concerns one group: the caller splits a request for
 //! several groups and merges the responses.
 //!
-//! The coordinator keeps a member's strings and bytes for as long as the member exists. These values should not be
-//! slices of larger buffers, which would then stay in memory too.
+//! The coordinator keeps a member's strings and bytes for as long as the member exists. Do not pass slices of a larger
+//! buffer: they would keep the whole buffer in memory.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -45,8 +45,8 @@ pub enum Request {
     ConsumerGroupHeartbeat(Box<ConsumerGroupHeartbeat>),
     /// ConsumerGroupDescribe (KIP-848), for one group id.
     ConsumerGroupDescribe(String),
-    /// The history of a group: why it rebalanced. Added to DescribeGroups and ConsumerGroupDescribe responses on
-    /// request.
+    /// The rebalance history of one group. The broker adds it to a DescribeGroups or ConsumerGroupDescribe response if
+    /// the client asks for it.
     GroupHistory(String),
 }
 
@@ -82,7 +82,7 @@ pub struct ConsumerGroupHeartbeat {
     pub client_host: String,
     /// True if the client generates the member id (KIP-1082, v1 and later).
     pub client_names_member: bool,
-    /// A random id, used as member id if the client generates none.
+    /// A random id, used as the member id if the client does not generate one.
     pub random_id: Uuid,
 }
 
@@ -145,7 +145,7 @@ pub struct JoinGroup {
     pub requires_known_member: bool,
     /// True if the client supports `skip_assignment` (KIP-814, v9 and later).
     pub supports_skipping_assignment: bool,
-    /// The client's reason, for the history of the group (KIP-800).
+    /// The client's reason for joining (KIP-800), recorded in the group's rebalance history.
     pub reason: Option<String>,
     /// A random id, the suffix of a new member id.
     pub random_id: Uuid,
@@ -215,7 +215,7 @@ pub struct MemberIdentity {
     pub member: String,
     /// The `group.instance.id` of a static member.
     pub instance: Option<String>,
-    /// The client's reason, for the history of the group (KIP-800).
+    /// The client's reason for leaving (KIP-800), recorded in the group's rebalance history.
     pub reason: Option<String>,
 }
 
@@ -224,8 +224,8 @@ pub struct MemberIdentity {
 pub struct DescribeGroup {
     /// The group.
     pub group: String,
-    /// True if the client supports GROUP_ID_NOT_FOUND here (v6 and later); older clients receive a group in
-    /// state `Dead`.
+    /// True if the client expects GROUP_ID_NOT_FOUND for an unknown group (v6 and later). Older clients receive no
+    /// error and see the group as `Dead`.
     pub knows_missing_groups: bool,
 }
 
@@ -239,7 +239,7 @@ pub struct ListGroups {
 }
 
 impl ListGroups {
-    /// Creates a request whose filters ignore case. Its clones, one for each coordinator, share the filters.
+    /// Creates a request whose filters ignore case. Cloning it for each coordinator does not copy the filters.
     pub fn new<S: Deref<Target = str>>(states: &[S], types: &[S]) -> Self {
         Self {
             states: Arc::new(states.iter().map(|it| it.trim().to_lowercase()).collect()),
@@ -282,7 +282,7 @@ pub struct TxnOffsetCommit {
     pub generation: i32,
     /// The offsets.
     pub topics: Vec<CommitTopic>,
-    /// The check that the log applies when it appends the offsets. It comes from transaction verification (KIP-890).
+    /// The check to run before the offsets are appended, as determined by transaction verification (KIP-890).
     pub check: TransactionCheck,
 }
 
@@ -319,7 +319,7 @@ pub struct EndTransaction {
     pub commit: bool,
     /// The epoch of the transaction coordinator.
     pub coordinator_epoch: i32,
-    /// The check that the log applies when it appends the marker. It depends on the transaction version.
+    /// The check to run before the marker is appended, as determined by the transaction version.
     pub check: TransactionCheck,
 }
 

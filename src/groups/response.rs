@@ -5,7 +5,8 @@ use crate::consumer::{ApiError, ConsumerGroupHeartbeatResult, DescribedConsumerG
 use bytes::Bytes;
 use model::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 
-/// The response to the [`Request`](crate::Request) of the same name. A bare [`ErrorCode`] may be [`ErrorCode::None`].
+/// The response to the [`Request`](crate::Request) of the same name. Variants that hold only an [`ErrorCode`] report
+/// success as [`ErrorCode::None`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
     /// The generation, or an error.

@@ -1,5 +1,5 @@
-//! Reverts members and timers when the offsets topic rejects records. In the same situation, Kafka's
-//! `CoordinatorRuntime` reverts to a snapshot, and retries a timer's operation after 500 ms.
+//! Reverts in-memory changes to members and timers when an append to the offsets topic is rejected. In the same
+//! situation, Kafka's `CoordinatorRuntime` reverts to a snapshot, and retries a timer's operation after 500 ms.
 
 use std::collections::BTreeSet;
 
@@ -53,7 +53,7 @@ impl Groups {
         match saved {
             None => {}
             Some((id, Group::Classic(saved))) => self.load_classic_group(at.now, id, saved, out),
-            // Start the members' missing timers. Timers that are still running keep their deadlines.
+            // Start any member timers that are not running. Running timers keep their deadlines.
             Some((id, Group::Consumer(group))) => self.load_consumer_group(at.now, id, group),
         }
     }

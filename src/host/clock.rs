@@ -25,9 +25,9 @@ pub fn uptime() -> Timestamp {
     system::current(|system| system.clocks.uptime())
 }
 
-/// Returns the wall clock without its jumps: for deadlines of clients and brokers, which must not all expire because
-/// the system time was changed or the machine was suspended. It advances with the monotonic clock, and slews towards
-/// the wall clock by running up to 10% faster or slower.
+/// Returns the steady clock, which tracks the wall clock but never jumps. It advances with the monotonic clock, running
+/// up to 10% faster or slower until it matches the wall clock. Use it for client and broker timeouts, which must not
+/// all expire when the system time is changed or the machine resumes from suspend.
 pub fn steady() -> Timestamp {
     steady_and_wall().0
 }
@@ -84,7 +84,7 @@ impl Clocks {
         let (wall, uptime) = (self.wall(), self.uptime());
         let before = *reading.get_or_insert(SteadyReading { steady: wall, uptime });
         let advanced = before.advanced(wall, uptime);
-        // Keep the previous reading until 10 ms have passed: for shorter intervals the 10% slew rounds to 0 ms.
+        // Keep the previous reading until 10 ms have passed: for shorter intervals the 10% correction rounds to 0 ms.
         if advanced.uptime.ms_since(before.uptime) >= 10 {
             *reading = Some(advanced);
         }
@@ -147,7 +147,7 @@ impl Instant {
         Self(self.0 + duration.min(FAR))
     }
 
-    /// Returns this instant minus a duration; this instant if the clock does not reach back that far.
+    /// Subtracts a duration from this instant. On underflow, returns the instant unchanged.
     pub fn minus(self, duration: Duration) -> Self {
         Self(self.0.checked_sub(duration).unwrap_or(self.0))
     }

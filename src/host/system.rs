@@ -1,8 +1,8 @@
-//! The clocks and random numbers that a node sees, and how the node's tasks find them.
+//! A node's source of time and random numbers: the operating system, or a simulated [`System`].
 //!
 //! In production, a node uses the operating system's clocks and random numbers. A simulation runs several nodes in
-//! one process, each on a [`System`] of its own. Whatever a node starts through [`crate::task`] inherits its system, as
-//! a child process inherits the environment, so [`crate::clock`] and [`crate::random`] need no `System` argument.
+//! one process, each on a [`System`] of its own. Tasks and threads started through [`crate::task`] inherit their
+//! parent's `System`, so [`crate::clock`] and [`crate::random`] need no `System` argument.
 
 #[cfg(test)]
 mod tests;
@@ -23,7 +23,7 @@ use crate::random::Source;
 #[derive(Clone, Debug)]
 pub struct System(Arc<Parts>);
 
-/// The parts of a system, for the modules that read them.
+/// The clocks and the random source of a real or simulated system.
 #[derive(Debug)]
 pub(crate) struct Parts {
     pub(crate) clocks: Clocks,
@@ -50,8 +50,8 @@ impl System {
         self.0.clocks.set_wall(time);
     }
 
-    /// Runs a future, and everything that it starts, on this system. Wrap every call into a node this way, or the call
-    /// uses the caller's clocks and random numbers.
+    /// Runs a future, and everything that it starts, on this system. Wrap every call into a node this way. An unwrapped
+    /// call uses the caller's clocks and random numbers.
     pub fn run<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
         OnSystem { system: Some(self.clone()), future: Some(future) }
     }

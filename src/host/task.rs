@@ -38,7 +38,7 @@ pub fn busy_time() -> Vec<Duration> {
 
 /// Starts a task on the runtime. A panic in it is visible only through the handle: for a long-lived task that is never
 /// awaited, use a [`Worker`], [`Essential::spawn`] or [`restart_on_panic`].
-#[allow(clippy::disallowed_methods, reason = "the task inherits its system")]
+#[allow(clippy::disallowed_methods, reason = "this wrapper passes the caller's `System` on to the task")]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future<Output: Send + 'static> + Send + 'static,
@@ -48,7 +48,7 @@ where
 
 /// Runs a blocking call, such as disk I/O, on the runtime's blocking pool, and awaits its result. An error means that
 /// the call panicked or the runtime is shutting down.
-#[allow(clippy::disallowed_methods, reason = "the call inherits its system")]
+#[allow(clippy::disallowed_methods, reason = "this wrapper passes the caller's `System` on to the thread")]
 pub async fn blocking<T, F>(call: F) -> Result<T, JoinError>
 where
     T: Send + 'static,
@@ -57,9 +57,9 @@ where
     tokio::task::spawn_blocking(system::inherit_call(call)).await
 }
 
-/// Runs the future that `make` returns on the runtime's blocking pool. It runs to completion even if the caller stops
-/// waiting. Unlike a task, the future need not be [`Send`]. An error means that the future panicked or the runtime is
-/// shutting down.
+/// Creates a future with `make` and runs it on the runtime's blocking pool. The future runs to completion even if the
+/// caller stops waiting. Unlike a task, the future need not be [`Send`]. An error means that the future panicked or the
+/// runtime is shutting down.
 pub async fn detached<T, F, M>(make: M) -> Result<T, JoinError>
 where
     T: Send + 'static,
@@ -123,8 +123,8 @@ pub fn sleep_until(deadline: Instant) -> Sleep {
     tokio::time::sleep_until(deadline.0)
 }
 
-/// Waits for a future until a deadline. If the deadline has already passed, the call fails even if the future is ready:
-/// a loop that handles one event after the other must end in time, however fast events arrive.
+/// Waits for a future until a deadline. If the deadline has already passed, the call fails even if the future is ready.
+/// Without this, a constant stream of events could keep an event loop running past its deadline.
 pub async fn timeout_at<F: Future>(deadline: Instant, future: F) -> Result<F::Output, Elapsed> {
     if monotonic() >= deadline {
         return tokio::time::timeout_at(deadline.0, std::future::pending()).await;

@@ -1,11 +1,11 @@
-//! Secrets that are typed on a terminal.
+//! Hides terminal input while the user types a secret.
 
 use std::io::{self, IsTerminal as _};
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 
-/// Disables terminal echo on standard input until dropped. If a signal kills the process, echo stays off: catch signals
-/// with [`Stop`](crate::signals::Stop).
+/// Disables terminal echo on standard input until dropped. If a signal kills the process, echo stays off. To prevent
+/// that, catch signals with [`Stop`](crate::signals::Stop).
 #[derive(Debug)]
 pub struct HiddenInput(Termios);
 

@@ -61,8 +61,8 @@ fn acquire_from(principal: &str, usage: u32, store: &[(&CStr, CString)]) -> Resu
         major => Err(Error { major: MajorFlags::from_bits_retain(major), minor }),
     };
     // SAFETY: all pointers are null or point to values that live until the end of this function, and the library never
-    // writes through those that were cast from `const`. The name is released once; the credential belongs to the
-    // returned value alone.
+    // writes through the pointers that were cast from `const`. `name` is released exactly once, and the returned `Cred`
+    // is the sole owner of `credential`.
     unsafe {
         let major = c::gss_import_name(&raw mut minor, &raw mut principal, &raw mut name_type, &raw mut name);
         complete(major, minor)?;

@@ -70,12 +70,12 @@ impl ServerStep {
                 // Check only the chosen layer. An authorization id may follow, but is ignored, as in Kafka: the
                 // principal comes from the ticket.
                 if !has_no_layer(&context.unwrap(token)?) {
-                    return Err(KerberosError("the client wants a security layer".to_owned()));
+                    return Err(KerberosError("the client chose an unsupported SASL security layer".to_owned()));
                 }
                 let (principal, default_realm) = (context.client()?, crate::default_realm());
                 return Ok((Self::End, Evaluation::Complete { principal, default_realm }));
             }
-            Self::End => return Err(KerberosError("the exchange has ended".to_owned())),
+            Self::End => return Err(KerberosError("received a token after the GSSAPI exchange ended".to_owned())),
         };
         if !context.is_complete()
             && let Some(token) = context.step(token)?
@@ -127,7 +127,7 @@ impl SaslClient {
             }
             match has_no_layer(&context.unwrap(&token)?) {
                 true => Ok((ClientStep::End, Some(context.wrap(&NO_LAYER)?))),
-                false => Err(KerberosError("the server demands a security layer".to_owned())),
+                false => Err(KerberosError("the server requires an unsupported SASL security layer".to_owned())),
             }
         });
         let (step, response) = responded.await.map_err(|error| KerberosError(error.to_string()))??;

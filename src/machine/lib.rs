@@ -1,4 +1,4 @@
-//! Replicated state machines: the common shape of every coordinator and of the controller.
+//! Replicated state machines: the framework shared by all coordinators and the controller.
 //!
 //! A [`Machine`] handles events: it returns records and effects, and its state changes only by replaying records.
 //! A [`Shard`] drives one machine on the leader of its log; `shard.rs` describes the order in which to call its
@@ -21,24 +21,24 @@ pub use shard::{Append, Effects, Output, RejectedAppend, Shard};
 
 /// A replicated state machine: it handles events, and its durable state changes only by replaying records.
 pub trait Machine {
-    /// The durable state. `Clone` is a snapshot, so it must be cheap: persistent maps, not `Vec`s.
+    /// The durable state. Snapshots are taken by cloning, so `Clone` must be cheap: use persistent maps, not `Vec`s.
     type State: Clone + Default;
     /// An input: a request, a timer that is due, a new metadata image.
     type Event;
-    /// A record of the log that makes a change durable.
+    /// A log record, which makes a state change durable.
     type Record: Clone + Debug + PartialEq;
     /// Work for the caller once the records are committed: sending a response, starting a background task.
     type Effect: Debug;
 
-    /// Decides what an event causes. Reads `state`, and changes only soft state, which is never written to the log
-    /// (parked requests, session deadlines).
+    /// Decides which records and effects an event produces. Reads `state`, and changes only soft state, which is never
+    /// written to the log (parked requests, session deadlines).
     fn decide(&mut self, state: &Self::State, at: EventContext, event: Self::Event) -> Outcome<Self>;
 
     /// Reverts soft state after the log rejected records of the last decision.
     ///
-    /// `rejected` holds the records that were not appended, and `state` is the state without them. Re-arm any timers
-    /// that produced them. Return the effects of requests that were parked in the reverted soft state: the caller fails
-    /// them along with the decision's own effects.
+    /// `rejected` holds the records that were not appended, and `state` is the state without them. If a timer triggered
+    /// those records, re-arm it. If reverting removes any parked requests, return their responses. The caller fails
+    /// those responses along with the decision's own effects.
     fn on_append_rejected(
         &mut self,
         state: &Self::State,
@@ -57,7 +57,7 @@ pub trait Machine {
     }
 
     /// Returns the part of the state that a record changes. Called for records written by an earlier leader. Responses
-    /// in this scope wait for the commit of the record; see [`Shard::with_uncommitted`].
+    /// that depend on this part wait until the record is committed; see [`Shard::with_uncommitted`].
     fn record_scope(record: &Self::Record) -> Scope {
         let _ = record;
         Scope::All
@@ -68,11 +68,11 @@ pub trait Machine {
     fn replay(state: &mut Self::State, record: &Self::Record);
 }
 
-/// Readings of the two clocks at an event. They differ for a while after the system time was changed or the host was
-/// suspended.
+/// The steady clock and the wall clock at the time of an event. They differ for a while after the system time was
+/// changed or the host was suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clocks {
-    /// The clock for deadlines in memory. It never jumps.
+    /// The clock for in-memory deadlines. It never jumps.
     pub steady: Timestamp,
     /// The wall clock, for timestamps in records and comparisons with them.
     pub wall: Timestamp,
@@ -88,7 +88,7 @@ impl From<Timestamp> for Clocks {
 /// The time and the log position at which a decision is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EventContext {
-    /// The time for deadlines in memory ([`Clocks::steady`]).
+    /// The time for in-memory deadlines ([`Clocks::steady`]).
     pub now: Timestamp,
     /// The time for timestamps in records ([`Clocks::wall`]).
     pub wall: Timestamp,
@@ -109,11 +109,11 @@ pub struct Outcome<M: Machine + ?Sized> {
     pub scope: Scope,
 }
 
-/// The part of a machine's state that a decision concerns. A response without records of its own waits only for
-/// uncommitted records of the same part.
+/// The part of a machine's state that a decision concerns. If the decision writes no records, its response waits only
+/// for uncommitted records that change this part.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// The whole state: depends on every other decision.
+    /// The whole state. Overlaps with every scope except `Independent`.
     #[default]
     All,
     /// One part, identified by a hash. Parts whose hashes collide wait for each other needlessly, which is harmless.

@@ -19,7 +19,8 @@ use model::{Offset, Timestamp};
 use crate::loaded_records::LoadedRecords;
 use crate::{Clocks, EventContext, Machine, Outcome, Scope};
 
-/// A machine with the bookkeeping of its log. The caller appends records, reports commits and carries out effects.
+/// Runs a machine and tracks which of its records are committed. The caller appends records, reports commits and
+/// carries out effects.
 pub struct Shard<M: Machine> {
     machine: M,
     latest: M::State,
@@ -93,12 +94,12 @@ impl<M: Machine> Shard<M> {
         Self { machine, latest: state, next, high_watermark: next, loaded, uncommitted, parked }
     }
 
-    /// Sets the high watermark of the loaded log. `scopes` names the parts of the state that records above the high
-    /// watermark changed ([`Machine::record_scope`]). Effects that depend on those parts wait until all loaded records
-    /// are committed.
+    /// Sets the high watermark of the loaded log. `scopes` names the parts of the state that were changed by records
+    /// above the high watermark ([`Machine::record_scope`]). Effects that depend on those parts wait until all loaded
+    /// records are committed.
     ///
-    /// Queries do not wait, and read the whole loaded state. The high watermark that a new leader knows is a lower
-    /// bound: the records above it may include changes that the previous leader has acknowledged to clients.
+    /// Queries do not wait, and see all loaded records. A new leader's high watermark can lag, so hiding the records
+    /// above it could hide changes that the previous leader already acknowledged to clients.
     #[must_use]
     pub fn with_uncommitted(mut self, high_watermark: Offset, scopes: BTreeSet<Scope>) -> Self {
         self.high_watermark = high_watermark.min(self.next);
@@ -107,8 +108,8 @@ impl<M: Machine> Shard<M> {
         self
     }
 
-    /// Replaces the state with that of the log up to `next`, after an earlier leader (possibly this node) wrote to the
-    /// log.
+    /// Replaces the state with `state`, the result of replaying the log up to `next`. Use it to catch up with records
+    /// written by an earlier leader (possibly this node).
     ///
     /// Takes the fully replayed state rather than records: if the current state has clones, replaying into it would
     /// force a copy.
@@ -138,8 +139,7 @@ impl<M: Machine> Shard<M> {
         Output { append: Some(Append { base, records, atomic }), effects: vec![] }
     }
 
-    /// Lets the machine decide, and appends its records with `write`, which returns the offset up to which the log is
-    /// committed afterwards.
+    /// Lets the machine decide, and appends its records with `write`, which returns the new high watermark.
     ///
     /// Unlike [`Shard::on_event`], keeps no clone of the old state if the records are committed at once. A state
     /// that has no other clones is then changed in place.
@@ -245,8 +245,8 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Returns the responses (the effects that match `is_response`) that were parked at or before `until`. The caller
-    /// turns them into errors, because the records may be committed later or never. The decisions are not reverted, and
-    /// their other effects still wait for the commit.
+    /// turns them into errors, because it is not yet known whether their records will be committed. The decisions are
+    /// not reverted, and their other effects still wait for the commit.
     pub fn on_timeout(&mut self, until: Timestamp, is_response: impl Fn(&M::Effect) -> bool) -> Vec<M::Effect> {
         let mut late = Vec::new();
         self.parked.retain(|_, parked| {
@@ -259,7 +259,7 @@ impl<M: Machine> Shard<M> {
         late
     }
 
-    /// Returns the time at which the oldest parked effect with a timeout was parked.
+    /// Returns when the longest-waiting effect was parked. Ignores effects that have no timeout.
     pub fn parked_since(&self) -> Option<Timestamp> {
         self.parked.values().filter_map(|parked| parked.iter().find_map(|one| one.since)).min()
     }

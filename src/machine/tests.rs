@@ -91,7 +91,7 @@ fn a_response_waits_for_loaded_records_in_its_own_scope() {
 }
 
 #[test]
-fn parked_effects_time_out_and_their_decisions_stand() {
+fn parked_responses_time_out_without_reverting_their_records() {
     let mut shard = Shard::new(Letters::default());
     for (time, letter) in [(10, 'a'), (20, 'b'), (30, 'c')] {
         assert!(shard.on_event_written(Timestamp(time), (letter, 1), appended).unwrap().is_empty());

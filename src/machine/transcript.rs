@@ -26,7 +26,7 @@ impl<M: Machine> Transcript<M> {
         Self { shard: Shard::new(machine), now: Timestamp(0), commit: true, text: String::new() }
     }
 
-    /// Sends the machine an event, under a short title of the test's choice.
+    /// Sends the machine an event, which appears in the transcript as `title`.
     pub fn event(&mut self, title: &str, event: M::Event) -> &mut Self {
         let Output { append, mut effects } = self.shard.on_event(self.now, event);
         self.line("> ", title);

@@ -37,8 +37,8 @@ impl Delta {
     }
 
     /// Adds to this delta the changes that `record` would make to the image `before`. Changes inside an open metadata
-    /// transaction are not [visible](Image::visible) yet, and are left out. Call it before passing the record to
-    /// [`Image::replay`].
+    /// transaction are not [visible](Image::visible) yet, and are left out. Call this method before passing the record
+    /// to [`Image::replay`].
     ///
     /// The changes of a metadata transaction are added all at once when the transaction ends.
     pub fn replay(&mut self, before: &Image, record: &Record) {

@@ -11,7 +11,8 @@ pub struct Feature {
     pub min: i16,
     /// The highest supported level.
     pub max: i16,
-    /// The `metadata.version` from which a new cluster starts with the highest level. Below it, the default is 0.
+    /// In a new cluster, the feature defaults to `max` if `metadata.version` is at least this value, and otherwise to
+    /// 0.
     pub default_since: i16,
 }
 

@@ -1,9 +1,9 @@
-//! The latest changes of leaders, ISRs and brokers, with their causes.
+//! Recent leader, ISR and broker changes, with their causes.
 //!
 //! Call [`History::replay`] with each record before [`crate::Image::replay`], and [`History::end_batch`] after each batch
-//! of the metadata log. Causes are determined per batch, because often the cause comes last: the partitions of a
-//! fenced broker change before its registration does. All partitions that change in a batch with the same cause are one
-//! [`Change`], so the failure of a broker takes one entry however many partitions it leads.
+//! of the metadata log. Causes are determined per batch, because the cause often comes last: the record that fences a
+//! broker follows the resulting partition changes. Within a batch, partition changes with the same cause form one
+//! [`Change`]. A broker failure is therefore a single entry, no matter how many partitions it affects.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::{Image, Partition, Record};
 const MAX_CHANGES: usize = 2_000;
 /// The maximum number of partitions listed per change.
 const MAX_LISTED: usize = 20;
-/// Consecutive changes with the same cause are merged if they fall within this many milliseconds, because each leader
-/// reports its ISRs separately.
+/// Consecutive changes with the same cause are merged if they fall within this many milliseconds. Each leader sends its
+/// own AlterPartition requests, so one incident can span several batches.
 const MERGED_MS: i64 = 1_000;
 
 /// The cause of a change of leaders or ISRs. A change in a node's state is recorded even if it affects no partition.
@@ -67,7 +67,7 @@ pub struct Change {
     pub listed: Vec<ChangedPartition>,
 }
 
-/// The change of a partition.
+/// A partition's leader and ISR before and after a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangedPartition {
     /// The topic.
@@ -83,14 +83,14 @@ pub struct ChangedPartition {
 /// The leader of a partition, or [`NodeId::NONE`], and its ISR.
 pub type LeaderAndIsr = (NodeId, Vec<NodeId>);
 
-/// The latest changes of a cluster.
+/// A cluster's most recent leader, ISR and broker changes.
 #[derive(Debug, Default)]
 pub struct History {
     changes: VecDeque<Arc<Change>>,
     /// The partitions changed so far in the current batch, by reason: their count, and the first [`MAX_LISTED`] of
     /// them.
     partitions: BTreeMap<Reason, (usize, Vec<ChangedPartition>)>,
-    /// The changes of brokers in the current batch so far.
+    /// The broker state changes seen so far in the current batch.
     brokers: BTreeMap<NodeId, Cause>,
 }
 
@@ -219,7 +219,8 @@ impl History {
     }
 }
 
-/// Returns what a record says about the cause; `None` if neither the leader, the ISR nor the replicas change.
+/// Infers the reason for a partition change from its record alone; `None` if neither the leader, the ISR nor the
+/// replicas change.
 fn reason(old: &Partition, record: &PartitionChangeRecord, leader: NodeId, isr: &[NodeId]) -> Option<Reason> {
     let known = |cause| Some(Reason::Known(cause));
     let left = old.isr.iter().find(|id| !isr.contains(id));

@@ -127,7 +127,7 @@ impl Record {
     /// Encodes the record in the log format of the metadata version `at`.
     ///
     /// # Errors
-    /// A field has a value that cannot be represented in the record version used for `at`.
+    /// A field is set to a value that cannot be encoded at this metadata version.
     pub fn encode(&self, at: MetadataVersion) -> Result<Bytes, EncodeError> {
         let version = self.version(at);
         let mut out = BytesMut::new();

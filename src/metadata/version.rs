@@ -1,4 +1,4 @@
-//! The metadata version of a cluster: the records, and their versions, that all nodes can read.
+//! The metadata version of a cluster, which determines the record types and record versions that may be written.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ const NAMES: &[&str] = &[
     "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0",
 ];
 
-/// The levels with new records, or new versions of records.
+/// The `metadata.version` levels that introduced a record type or a record version.
 const CHANGES: &[i16] = &[7, 8, 11, 13, 14, 15, 17, 23, 30];
 
 impl MetadataVersion {

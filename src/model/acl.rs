@@ -42,7 +42,7 @@ codes! {
     ResourceType {
         /// An unknown number.
         Unknown = 0, "UNKNOWN";
-        /// All types, in filters.
+        /// Filters only: matches any type.
         Any = 1, "ANY";
         /// A topic.
         Topic = 2, "TOPIC";
@@ -64,9 +64,9 @@ codes! {
     PatternType {
         /// An unknown number.
         Unknown = 0, "UNKNOWN";
-        /// All types, in filters.
+        /// Filters only: matches any type.
         Any = 1, "ANY";
-        /// All ACLs that apply to the resource, in filters.
+        /// Filters only: matches every literal, wildcard or prefixed ACL that applies to the named resource.
         Match = 2, "MATCH";
         /// The resource with this name; the name `*` matches all resources.
         Literal = 3, "LITERAL";
@@ -80,9 +80,9 @@ codes! {
     AclOperation {
         /// An unknown number.
         Unknown = 0, "UNKNOWN";
-        /// All operations, in filters.
+        /// Filters only: matches any operation.
         Any = 1, "ANY";
-        /// All operations, in ACLs.
+        /// Makes an ACL apply to every operation.
         All = 2, "ALL";
         /// Read records, or take part in a group.
         Read = 3, "READ";
@@ -114,11 +114,11 @@ codes! {
 }
 
 codes! {
-    /// The effect of an ACL.
+    /// The permission type of an ACL: allow or deny.
     AclPermissionType {
         /// An unknown number.
         Unknown = 0, "UNKNOWN";
-        /// Both effects, in filters.
+        /// Filters only: matches both `Allow` and `Deny`.
         Any = 1, "ANY";
         /// Forbids the operation, whatever other ACLs allow.
         Deny = 2, "DENY";
@@ -164,8 +164,8 @@ impl ResourceType {
 
 /// An ACL (`StandardAcl`).
 ///
-/// The order is that of Apache Kafka's authorizer: by type, then by name *descending*. So the ACLs that apply to a
-/// resource are found by going through the prefixes of its name from the longest to the shortest.
+/// ACLs sort as in Apache Kafka's authorizer: by resource type, then by resource name *descending*. A forward scan from
+/// a resource's name therefore reaches the ACLs for its prefixes, longest prefix first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acl {
     /// The type of the resources.
@@ -180,7 +180,7 @@ pub struct Acl {
     pub host: String,
     /// The operation.
     pub operation: AclOperation,
-    /// The effect.
+    /// The permission type.
     pub permission_type: AclPermissionType,
 }
 
@@ -236,7 +236,7 @@ pub struct AclFilter {
     pub host: Option<String>,
     /// The operation.
     pub operation: AclOperation,
-    /// The effect.
+    /// The permission type.
     pub permission_type: AclPermissionType,
 }
 

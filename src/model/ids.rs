@@ -1,4 +1,4 @@
-//! Kafka's UUIDs, written as 22 characters of URL-safe base64, and the ids made of them.
+//! Kafka's UUIDs, and the ids of topics, log directories and clusters.
 
 use std::fmt;
 use std::str::FromStr;
@@ -22,7 +22,7 @@ impl Uuid {
     pub const METADATA_TOPIC: Self = Self(uuid::Uuid::from_u128(1));
     /// The directory of a replica on a broker that does not report directories (KIP-858, `DirectoryId.MIGRATING`).
     pub const MIGRATING_DIR: Self = Self(uuid::Uuid::from_u128(0));
-    /// The directory of a replica that is not assigned to one yet.
+    /// The placeholder for a replica that has not been assigned to a log directory yet.
     pub const UNASSIGNED_DIR: Self = Self(uuid::Uuid::from_u128(1));
     /// The placeholder for a replica whose log directory has failed.
     pub const LOST_DIR: Self = Self(uuid::Uuid::from_u128(2));

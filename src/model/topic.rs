@@ -61,8 +61,8 @@ impl TopicName {
     }
 }
 
-/// Returns the same key for topic names that would collide in metric names, which do not distinguish `.` from `_`
-/// (`Topic.unifyCollisionChars`).
+/// Returns `name` with each `.` replaced by `_` (`Topic.unifyCollisionChars`). Two topics with the same result collide,
+/// because metric names do not distinguish these characters.
 pub fn collision_key(name: &str) -> String {
     name.replace('.', "_")
 }

@@ -13,9 +13,10 @@ pub enum TransactionCheck {
     EpochOnly,
     /// The transaction must be open on the partition.
     Ongoing,
-    /// The transaction must be open, or this verification must still be valid: no marker was written since it started.
+    /// The transaction must be open on the partition, or this verification must still be valid. Writing a marker for
+    /// the producer invalidates the verification.
     Verified(VerificationGuard),
-    /// The batch is a marker of transaction version 2, for which the coordinator has bumped the producer epoch. It must
-    /// not end an open transaction of the same epoch.
+    /// The batch is a marker of transaction version 2, so it carries the bumped epoch that the producer's next
+    /// transaction uses. If a transaction with that epoch is already open, the marker is late and is rejected.
     BumpedEpoch,
 }

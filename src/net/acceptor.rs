@@ -1,5 +1,6 @@
-//! Accepts the connections of a listener (Kafka's `Acceptor`). A client counts as connected once its handshake is
-//! complete; until then only the connection rate quotas, the handshake limits and `max.connections.per.ip` apply to it.
+//! Accepts the connections of a listener (Kafka's `Acceptor`). A TLS connection counts towards `max.connections` only
+//! once its handshake is complete. Until then, it is subject only to the connection rate quotas, the handshake limits
+//! and `max.connections.per.ip`.
 
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,8 @@ use crate::{ListenerSpec, PeerInfo, Service};
 
 /// Pause after a failed accept, as when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Number of connections that may wait for each handshake slot. Further ones are closed.
+/// Number of connections that may be queued per handshake slot; further ones are closed. Each handshake in progress
+/// occupies one slot (see `Limits::max_handshakes`).
 const QUEUE_FACTOR: usize = 10;
 
 /// The connections from one address that have not completed their handshake.
@@ -121,7 +123,8 @@ impl Acceptor {
             Admission::Serve(pause) => self.paused_until = (!pause.is_zero()).then(|| monotonic().plus(pause)),
             Admission::Reject(delay) => {
                 tracing::debug!(listener = %self.name, %ip, "connection rejected: connection_creation_rate is exceeded");
-                // Delay the close, or the client would reconnect at once. Skip the delay if handshake slots are scarce.
+                // Delay the close, or the client would reconnect at once. The delay occupies a handshake slot, so skip
+                // it if slots are scarce.
                 if self.handshakes.len() < limits.max_handshakes / 2 {
                     self.handshakes.spawn(async move {
                         host::task::sleep(delay).await;
@@ -153,7 +156,7 @@ impl Acceptor {
         } else if self.may_queue(queued, limits) {
             self.pending.entry(ip).or_default().queued.push_back((stream, monotonic()));
         } else {
-            tracing::info!(listener = %self.name, %peer, "connection rejected: too many handshakes from its address");
+            tracing::info!(listener = %self.name, %peer, "connection rejected: too many handshakes from this IP");
         }
     }
 

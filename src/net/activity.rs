@@ -10,8 +10,8 @@ use crate::Limits;
 #[derive(Debug)]
 pub(crate) struct Activity {
     last_byte: AtomicU64,
-    /// Start of the window over which the incomplete frame's transfer rate is measured: set at the first wait for
-    /// bytes, and reset each time `frame_is_slow` evaluates the rate. 0 if no frame is incomplete.
+    /// Start of the current window for measuring an incomplete frame's transfer rate; 0 if no frame is being timed. The
+    /// first window starts when the reader has to wait for bytes. `frame_is_slow` starts the later ones.
     frame_since: AtomicU64,
     frame_received: AtomicU64,
     /// The number of bytes of the frame that had already arrived at `frame_since`.
@@ -116,7 +116,7 @@ impl Activity {
         self.frame_slow.load(Relaxed)
     }
 
-    /// Returns for how many milliseconds the client has accepted no response bytes; 0 if none are pending.
+    /// Returns how long the current write has been blocked, in milliseconds; 0 if no write is blocked.
     pub(crate) fn write_stall_ms(&self, now: u64) -> u64 {
         match self.write_since.load(Relaxed) {
             0 => 0,

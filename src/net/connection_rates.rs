@@ -25,7 +25,8 @@ struct Rates {
     ip_limits: Arc<quotas::Limits>,
 }
 
-/// The result of accepting a connection. Delays are capped at the length of one quota sample.
+/// The result of checking a new connection against the rate quotas. Delays are capped at the length of one quota
+/// sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
     /// Serve the connection, then accept no more on this listener for this duration, which may be zero.

@@ -54,8 +54,9 @@ impl LargeFrame {
         (room > 0).then(|| (&mut self.bytes).limit(room))
     }
 
-    /// Doubles the buffer, or grows it straight to `largest_received` (the largest frame so far on this
-    /// connection) if that is more.
+    /// Grows the buffer, waiting for memory if necessary. The target size is twice the current capacity or
+    /// `largest_received` (the connection's largest frame so far), whichever is larger, but at most the frame's length.
+    /// The target is then rounded up by `BufferPool::size_for`.
     pub(crate) async fn grow(&mut self, largest_received: usize) {
         let capacity = self.bytes.capacity();
         let needed = self.len.min(largest_received.max(INITIAL_LARGE_BUFFER).max(capacity * 2));

@@ -1,5 +1,5 @@
-//! Listeners and client connections, like Kafka's `SocketServer`: frames in, ordered responses out, and every limit on
-//! clients.
+//! Listeners and client connections, like Kafka's `SocketServer`. This crate reads frames (length-prefixed requests),
+//! sends the responses in request order, and enforces connection and memory limits.
 //!
 //! How to drive it:
 //!

@@ -10,12 +10,12 @@ use arc_swap::ArcSwap;
 pub type SharedLimits = Arc<ArcSwap<Limits>>;
 
 /// A frame (a length-prefixed request) counts as small up to this size, and as large above it. Small frames share read
-/// buffers, and have memory reserved for them.
+/// buffers and have their own memory pool.
 pub(crate) const SMALL_FRAME: usize = 64 << 10;
 /// Size of the first read on a connection that was idle.
 pub(crate) const FIRST_READ: usize = 16 << 10;
-/// Smallest read size. Used when large frames are expected, so that fewer of their bytes land in the shared read buffer
-/// and have to be copied out of it.
+/// Smallest read size, used after a large frame. If another large frame follows, a small read leaves fewer bytes to
+/// copy from the shared read buffer into that frame's own buffer.
 pub(crate) const MIN_READ: usize = 4 << 10;
 /// Initial buffer size for a client's first large frame.
 pub(crate) const INITIAL_LARGE_BUFFER: usize = 128 << 10;
@@ -55,9 +55,9 @@ pub struct Limits {
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
     /// The sampling window over which connection creation rates are measured.
     pub connection_rate_window: quotas::Window,
-    /// Number of TLS handshakes in progress at which a listener starts to limit each client address to a hundredth of
-    /// this number; further connections from that address wait. Once a listener has twice this many handshakes, it
-    /// accepts no connection until one ends.
+    /// Soft limit on concurrent TLS handshakes per listener. Once it is reached, a new connection is queued unless its
+    /// address is using less than 1% of the limit. At twice the limit, the listener stops accepting connections until a
+    /// handshake ends.
     pub max_handshakes: usize,
     /// Maximum duration of a handshake. Cut to a tenth for handshakes that begin while more than half of
     /// `max_handshakes` are in progress, so that silent clients cannot keep others from connecting.
@@ -77,7 +77,8 @@ pub struct Limits {
     /// Limit on unsent response bytes in memory across all connections; above it, clients that have stopped reading are
     /// disconnected.
     pub response_bytes: u64,
-    /// Maximum time for which a client may go without reading response bytes while `response_bytes` is exceeded.
+    /// Time after which a client that has stopped reading its responses may be disconnected. Applies only while
+    /// `response_bytes` is exceeded.
     pub write_stall_ms: u64,
     /// Interval over which the transfer rate of an incomplete frame is measured. While the memory for requests is used
     /// up, connections slower than `frame_bytes_per_second` are closed.

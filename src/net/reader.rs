@@ -71,9 +71,9 @@ impl<S: Service> Reader<S> {
     /// Reads until the end of the connection.
     pub(crate) async fn run(mut self) {
         loop {
-            // Yield if the task has used up its tokio budget. Without budget, a read returns `Pending` even if data has
-            // arrived, which `fill` takes for an empty socket. The socket stays readable, so the loop would spin
-            // forever.
+            // Yield if the task has used up tokio's cooperative scheduling budget. Otherwise reads would return
+            // `Pending` even though data has arrived. `fill` would mistake that for an empty socket and return, and
+            // since the socket is still readable, this loop would spin forever.
             host::task::consume_budget().await;
             // Let an idle connection wait here, where it holds no memory for a buffer or a handler's future.
             if self.buffer.is_empty() {
@@ -97,8 +97,9 @@ impl<S: Service> Reader<S> {
         }
     }
 
-    /// Returns the deadline for the first authentication, while it is pending. A re-authentication has no deadline: its
-    /// responses queue behind those to earlier requests, and a JoinGroup may take minutes.
+    /// Returns the deadline for the first authentication, or `None` if there is none or the client has authenticated.
+    /// Re-authentication has no deadline, because it can be held up by an earlier request, such as a JoinGroup that
+    /// takes minutes.
     fn login_deadline(&mut self) -> Option<Instant> {
         if self.login_deadline.is_some() && self.service.request_max_bytes(&self.connection).is_none() {
             self.login_deadline = None;
@@ -288,8 +289,8 @@ impl<S: Service> Reader<S> {
         Continue(())
     }
 
-    /// Stops timing the frame in the shared buffer and counting its bytes. Called when the frame is complete, or about
-    /// to be read as a large frame.
+    /// Stops measuring the transfer rate of the frame in the shared buffer, and resets `partial_bytes`. Called when the
+    /// frame is complete, or is about to be read as a large frame.
     fn frame_completed(&self) {
         self.shared.activity.frame_completed();
         self.shared.set_partial_bytes(0);

@@ -48,7 +48,7 @@ struct Inner {
     next: u64,
 }
 
-/// A connection as counted by the limits. [`Registry::remove`] releases it.
+/// A connection's entry in the total, per-listener and per-IP connection counts. [`Registry::remove`] releases it.
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
     pub(crate) number: u64,
@@ -170,7 +170,7 @@ impl Registry {
         let all = self.all();
         let evictable = all.iter().filter(|c| c.slot.is_evictable && c.responses.phase() != Phase::Closed);
         if let Some(longest_idle) = evictable.max_by_key(|c| c.activity.idle_ms(now)) {
-            close(longest_idle, "max.connections is reached, and a broker connects");
+            close(longest_idle, "evicted for an inter-broker connection: max.connections is reached");
         }
     }
 
@@ -192,7 +192,7 @@ impl Registry {
             let reason = if activity.is_idle(now, in_flight > 0, &limits) {
                 "idle"
             } else if memory_is_short && is_slow {
-                "a slow request while memory for requests is used up"
+                "request memory is exhausted and the client is sending too slowly"
             } else {
                 if excess_response_bytes > 0
                     && response_bytes > 0
@@ -210,7 +210,7 @@ impl Registry {
                 break;
             }
             excess_response_bytes = excess_response_bytes.saturating_sub(bytes);
-            close(connection, "unread responses while memory for responses is used up");
+            close(connection, "response memory is exhausted and the client has stopped reading");
         }
     }
 

@@ -32,7 +32,7 @@ struct State {
     in_flight: usize,
     request_bytes: u64,
     response_bytes: u64,
-    /// The time until which the connection is muted: the latest end of any throttle time.
+    /// The time until which no requests are read because the client is throttled.
     muted_until: Option<Instant>,
     phase: Phase,
     reader: Option<Waker>,
@@ -80,7 +80,7 @@ impl Drop for Later {
     }
 }
 
-/// Responses that the writer is sending.
+/// Responses that the writer sends together. Unrelated to record batches.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     pub(crate) chunks: VecDeque<Chunk>,
@@ -140,8 +140,9 @@ impl ResponseQueue {
         state.muted_until
     }
 
-    /// Registers a request whose response follows with [`Self::push`] or [`Self::push_later`]. Returns false if the
-    /// connection is no longer open; the request must then not be handled.
+    /// Counts a request as in flight. The caller must then queue the response with [`Self::push`] or
+    /// [`Self::push_later`]. Returns false if the connection is no longer open; in that case, do not handle the
+    /// request.
     pub(crate) fn register(&self) -> bool {
         let mut state = self.state.lock();
         let open = state.phase == Phase::Open;

@@ -97,8 +97,8 @@ impl BoundListeners {
 }
 
 impl Server {
-    /// Stops the server: accepts no new connections and handles no new requests. Responses to requests in flight may be
-    /// sent within `grace`, then the remaining connections are closed. Waits until every connection has ended, and
+    /// Stops the server: accepts no new connections and handles no new requests. Requests in flight have up to `grace`
+    /// to complete; after that, the remaining connections are closed. Waits until every connection has ended, and
     /// returns how many were closed by force.
     pub async fn stop(mut self, grace: Duration) -> u32 {
         self.accepting.shutdown().await;

@@ -18,7 +18,7 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the state of a new connection. Called after the connection is accepted and passes the limit checks.
     fn connected(&self, peer: PeerInfo) -> Self::Connection;
 
-    /// Returns the size limit in bytes of the next request while the client has yet to authenticate; `None` otherwise.
+    /// Returns the maximum size of the next request in bytes, or `None` if the client has no authentication pending.
     /// Until this first returns `None`, the authentication deadline ([`crate::Limits::login_ms`]) applies too.
     fn request_max_bytes(&self, _connection: &Self::Connection) -> Option<i32> {
         None
@@ -61,8 +61,8 @@ pub struct PeerInfo {
 pub enum RequestOutcome {
     /// The response is known.
     Ready(Response),
-    /// The future produces the response. It runs as a task of its own from now on: later requests are handled
-    /// meanwhile, and their responses wait for this one. The future is dropped if the connection ends.
+    /// A future that produces the response. It runs as a separate task. Later requests are handled meanwhile, but their
+    /// responses are sent after this one. The future is dropped if the connection ends.
     Later(Pin<Box<dyn Future<Output = Response> + Send>>),
     /// Close the connection, after the responses to earlier requests have been sent.
     Close,

@@ -1,9 +1,9 @@
 //! The transport of a connection (Kafka's `TransportLayer`): carries bytes between the socket and the connection's
 //! tasks, as the security protocol of the listener demands.
 //!
-//! A transport that encrypts may hold received bytes that it has not returned yet, may have to write in order to read,
-//! and needs the records of a response in memory. The connection's reader and writer tasks therefore rely only on what
-//! the methods of [`ReadHalf`] and [`WriteHalf`] promise.
+//! TLS behaves differently from a plain socket: it buffers received bytes, may have to write in order to read, and
+//! cannot send files with zero-copy. The connection's reader and writer tasks therefore rely only on the documented
+//! behaviour of [`ReadHalf`] and [`WriteHalf`].
 
 #[cfg(test)]
 pub(crate) mod scrambled;
@@ -113,8 +113,8 @@ impl ReadHalf {
         with_half!(self, half => half.closed().await)
     }
 
-    /// Waits for bytes and reads as many as fit into the buffer's free space; 0 is the end of the stream. Cancel-safe:
-    /// no byte is lost.
+    /// Waits for bytes and reads as many as fit into the buffer's free space. Returns 0 at the end of the stream.
+    /// Cancel-safe: no byte is lost.
     pub(crate) async fn read(&mut self, buffer: &mut (impl BufMut + Send)) -> io::Result<usize> {
         with_half!(self, half => half.read(buffer).await)
     }
@@ -122,7 +122,7 @@ impl ReadHalf {
 
 impl WriteHalf {
     /// Writes some of the bytes and returns how many. On return they have reached the socket: the transport buffers
-    /// nothing. `more` announces that other bytes follow at once. After a cancelled call the connection must be closed.
+    /// nothing. Set `more` if another write follows immediately. After a cancelled call the connection must be closed.
     pub(crate) async fn write_vectored(&self, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
         match self {
             Self::Plaintext(half) => half.write_vectored(slices, more).await,

@@ -18,7 +18,7 @@ use crate::transport::WriteHalf;
 
 /// Maximum number of chunks in one system call.
 const MAX_SLICES: usize = 64;
-/// Number of bytes at the start of a file chunk that are loaded into the page cache, on another thread, before sending.
+/// Maximum number of bytes to load into the page cache before sending a file chunk. Loading runs on another thread.
 const READ_AHEAD: u64 = 512 << 10;
 
 /// Writes the responses of one connection.

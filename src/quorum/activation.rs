@@ -18,8 +18,8 @@ use crate::settings::QuorumConfig;
 use crate::snapshot::{self, SnapshotId};
 use crate::start::{self, StartError, VoterSet};
 
-/// Builds the first batches of a leader epoch: the leader change, the voters if the log does not name them yet, and the
-/// records of [`activation`]. `granting` lists the voters that voted for this leader.
+/// Builds the first batches of a leader epoch: the leader change, the dynamic voter set if it is new or has changed,
+/// and the records of [`activation`]. `granting` lists the voters that voted for this leader.
 pub(crate) fn first_batches(
     config: &QuorumConfig,
     state_machine: &MetadataStateMachine,

@@ -77,9 +77,9 @@ impl ActiveController {
         !self.in_flight.is_empty()
     }
 
-    /// Processes a group of events. Returns their records as one or more proposals, each to be passed to
-    /// [`ActiveController::proposed`] in this order; the records of one event are never split. An event gets its reply
-    /// at once if it produces no records and the reply depends on nothing uncommitted.
+    /// Processes a group of events. Returns their records as proposals; the records of one event stay in one proposal.
+    /// Submit the proposals to openraft in order, and call [`ActiveController::proposed`] for each. An event gets its
+    /// reply at once if it produces no records and the reply depends on nothing uncommitted.
     pub(crate) fn decide(&mut self, group: Vec<Submission>, now: Timestamp) -> Vec<Proposal> {
         let (mut proposals, mut bytes) = (Vec::new(), Vec::new());
         for Submission { event, reply } in group {
@@ -101,9 +101,9 @@ impl ActiveController {
                 Err(error) => {
                     match &error {
                         SubmitError::Failed(reason) => {
-                            tracing::error!(%reason, "the records of an event cannot be encoded")
+                            tracing::error!(%reason, "the metadata records of a controller event cannot be encoded")
                         }
-                        _ => tracing::warn!(%error, "rejecting an event"),
+                        _ => tracing::warn!(%error, "rejecting a controller event"),
                     }
                     let effects = self.shard.on_append_rejected(now, &append);
                     self.reject(effects, &error);
@@ -121,8 +121,8 @@ impl ActiveController {
         self.in_flight.push_back((end, monotonic(), write));
     }
 
-    /// Waits for the oldest proposal to be committed; forever if there is none. Returns false if the proposal was not
-    /// applied, which means that this node is no longer the active controller.
+    /// Waits for the oldest proposal to be committed. Never returns if there is none. Returns false if the proposal was
+    /// not applied, which means that this node is no longer the active controller.
     pub(crate) async fn next_commit(&mut self) -> bool {
         let Some((end, proposed_at, write)) = self.in_flight.front_mut() else { return std::future::pending().await };
         let result: Option<ClientWriteResult<Types>> = write.await.ok();

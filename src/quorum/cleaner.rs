@@ -1,4 +1,4 @@
-//! Takes snapshots when they are due, and removes old snapshots and the log before them (`SnapshotGenerator`,
+//! Takes snapshots when they are due, and deletes old snapshots and log segments (`SnapshotGenerator`,
 //! `KafkaRaftLog.maybeClean`).
 
 use std::io;

@@ -39,7 +39,7 @@ impl Writer {
         self.0.push(value as u8);
     }
 
-    /// Writes the length of a compact array or string, plus one: 0 is null.
+    /// Writes the length of a compact array or string. It is encoded as `length + 1`, because 0 means null.
     pub(crate) fn length(&mut self, length: usize) {
         self.unsigned(length as u64 + 1);
     }

@@ -1,10 +1,10 @@
-//! The event loop of a voter: becomes the active controller and resigns as openraft's leader changes, processes
-//! submitted events, and does the housekeeping.
+//! The event loop of a voter: processes submitted events, does the housekeeping, and activates or deactivates the
+//! controller when the Raft leader changes.
 //!
-//! States: *follower* → (openraft elects this node) *leader without activation* → (the first records of the epoch are
-//! committed) *active controller* → (another term, or another leader) *follower*. If a proposal is not applied, the
-//! node resigns and becomes active again with the committed state. Without contact with a majority the active
-//! controller keeps its state, but rejects events.
+//! A *follower* becomes the *leader* when openraft elects it, and the *active controller* once the first records of its
+//! epoch are committed. It resigns when the term or the leader changes. It also resigns if a proposal is not applied;
+//! if it is still the leader, it then becomes active again, starting from the committed state. An active controller
+//! that cannot reach a majority keeps its state, but rejects events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,8 +29,8 @@ use crate::start::VoterSet;
 
 /// Maximum number of events that the controller processes in one batch.
 const MAX_GROUP: usize = 256;
-/// Limits, by count and by bytes, on the applied entries that the journal (openraft's log) retains for slightly lagging
-/// voters.
+/// Maximum number and total bytes of applied entries in the journal (openraft's log). They are retained so that a
+/// slightly lagging voter can catch up without a snapshot.
 const JOURNAL_LIMITS: (usize, usize) = (2_000, 8 * 1024 * 1024);
 
 /// The event loop's state. [`Driver::run`] processes events until the voter stops or restarts.
@@ -48,7 +48,7 @@ pub(crate) struct Driver {
     /// True while this node is the leader of the current term.
     pub(crate) leads: bool,
     pub(crate) active_controller: Option<ActiveController>,
-    /// The term and the pending write of this node's activation records, while they are uncommitted.
+    /// The pending write of this node's activation records, and the term in which it was started.
     pub(crate) activation: Option<(u64, PendingWrite)>,
     /// The job that writes snapshots and applies retention, while it runs.
     pub(crate) housekeeping: Option<task::JoinHandle<Result<(), String>>>,
@@ -365,8 +365,8 @@ impl Driver {
         let _ = task::timeout(Duration::from_millis(longest), other).await;
     }
 
-    /// Waits, for at most the leader timeout, until the last journal entry is applied, so that the metadata log is
-    /// complete.
+    /// Waits until the last journal entry is applied, so that the metadata log is complete. Gives up after
+    /// [`Peers::leader_timeout_ms`].
     async fn wait_until_applied(&mut self) {
         let last = self.store.journal().last();
         let mut metrics = self.raft.metrics();

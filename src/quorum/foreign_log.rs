@@ -4,8 +4,8 @@
 //! records that no majority ever had, in epochs unknown to the others. No voter can tell from its own log where the
 //! committed part ends. So a journal (openraft's log) that continues such a log is *unconfirmed*:
 //!
-//! - A synthetic entry stands for the whole log. Its id is derived from the log's last epoch and end offset, so ids
-//!   compare as Raft compares logs. openraft counts votes as usual, and whoever is elected has all committed records.
+//! - A synthetic entry stands for the whole log. Its id is derived from the log's last epoch and end offset, so the
+//!   more up-to-date log has the higher id. A normal openraft election then picks a leader with all committed records.
 //! - Only the latest snapshot is published, since snapshots hold only committed records. The first entry committed
 //!   after the synthetic one belongs to the leader's own term; it commits everything before it (Raft, 5.4.2) and so
 //!   confirms the log.
@@ -13,8 +13,8 @@
 //!   voter responds with `DivergingLog`, or when openraft finds no common entry. The voter then restarts, with a
 //!   journal that begins after the leader's synthetic entry. In standard Raft a follower would truncate its log at this
 //!   point. Here the old log stays untouched until the leader's log is confirmed, because the leader may fail before
-//!   that. The received log is in a file of its own that Apache Kafka ignores; from then on this voter uses the
-//!   received log in elections, even after a restart.
+//!   that. The received log is stored in a separate file that Apache Kafka ignores. In elections, the voter compares
+//!   candidates' logs with the received log instead of its old one, even after a restart.
 //!
 //! If Apache Kafka takes over the directory in the meantime, it finds its own log unchanged. Once Kafka has appended to
 //! that log, the pending replacement is discarded.
@@ -48,8 +48,8 @@ pub(crate) fn offer_path(dir: &Path, id: SnapshotId) -> PathBuf {
     path_of(dir, OFFER_PREFIX, id)
 }
 
-/// Records that a leader's log will replace the local one, which ends at `log_end`. From now on, this voter uses the
-/// leader's log in elections.
+/// Records that a leader's log will replace the local one, which ends at `log_end`. From now on, the leader's log
+/// counts as this voter's own in elections.
 pub(crate) fn begin_replacement(dir: &Path, base: Mark, log_end: OffsetAndEpoch) -> io::Result<()> {
     let before = Marks::read(dir)?.and_then(|marks| marks.replaces);
     let position = before.map_or(log_end, |replaced| replaced.position);
@@ -114,8 +114,8 @@ pub(crate) fn resume_replacement(
     Ok(marks)
 }
 
-/// Returns true if replacing the local log, which ends at `log_end`, is still pending. The local log is kept if Apache
-/// Kafka has appended to it since the replacement began.
+/// Returns true if the local log is still waiting to be replaced. Returns false if `log_end` has moved since the
+/// replacement began: Apache Kafka has then written to the log, so it must be kept.
 pub(crate) fn is_pending(marks: &Marks, log_end: OffsetAndEpoch) -> bool {
     marks.replaces.is_some_and(|replaced| replaced.position == log_end)
 }

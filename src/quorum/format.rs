@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn features_follow_the_metadata_version() {
+    fn allowed_and_default_feature_levels_depend_on_the_metadata_version() {
         let dir = tempfile::tempdir().unwrap();
         let mut what = what(dir.path(), false);
         what.features = vec![("metadata.version".into(), 22), ("eligible.leader.replicas.version".into(), 1)];

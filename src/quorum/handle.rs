@@ -69,15 +69,14 @@ impl Parts {
 /// The state of the quorum, as this node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The leader of the epoch; `None` if unknown, and on a leader without contact with a majority.
+    /// The leader of the epoch; `None` if it is unknown, or if this node is the leader but cannot reach a majority.
     pub leader: Option<NodeId>,
     /// The latest known epoch.
     pub epoch: LeaderEpoch,
     /// The end offset of the committed records that this node has applied and published.
     pub end: Offset,
-    /// True if this node is the active controller: it is the leader, has applied all records of earlier epochs, and has
-    /// contact
-    /// with a majority.
+    /// True if this node is the active controller: it is the leader, has applied all records of earlier epochs, and can
+    /// reach a majority.
     pub active: bool,
     /// False on a leader that has lost contact with a majority of the voters: nothing can be committed.
     pub majority: bool,
@@ -233,7 +232,7 @@ impl Quorum {
         }
     }
 
-    /// Submits an event to this node's controller, which must be the active one. The reply comes once the event's
+    /// Submits an event. Fails unless this node is the active controller. The reply comes once the event's
     /// records are committed and this node has published an image that contains them.
     ///
     /// A caller that stops waiting does not cancel the event.
@@ -297,7 +296,7 @@ impl Quorum {
         Status::failure_in(self.status.clone()).await
     }
 
-    /// Processes the queued events, transfers the leadership, closes the log, and releases the directory.
+    /// Processes the queued events, transfers the leadership, closes the log, and unlocks the directory.
     pub async fn shutdown(&self) {
         if let Some(stop) = self.stop.lock().take() {
             let _ = stop.send(());

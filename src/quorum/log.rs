@@ -111,7 +111,7 @@ impl MetadataLog {
         Ok(self.log.read(from, READ, upto, true).and_then(|slice| Ok(slice.read_all()?))?)
     }
 
-    /// Calls `each` with every record from an offset on. Returns the number of bytes read.
+    /// Calls `each` with every record at or after `from`. Returns the number of bytes read.
     pub(crate) fn for_each(
         &self,
         from: Offset,

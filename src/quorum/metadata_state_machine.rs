@@ -72,8 +72,8 @@ pub(crate) struct MetadataStateMachine {
     /// The last applied entry, and the end of the log after it.
     mark: Mark,
     kraft_state: KraftState,
-    /// Offset of the latest VotersRecord, or the last offset of the snapshot that the voters were loaded from; -1 if
-    /// they have never been written to the log.
+    /// Offset of the latest VotersRecord; -1 if none was ever written to the log. If the voters were loaded from a
+    /// snapshot, this is the snapshot's last offset.
     voters_offset: Offset,
     /// Bytes appended since the latest snapshot.
     bytes_since_snapshot: u64,
@@ -87,7 +87,7 @@ pub(crate) struct MetadataStateMachine {
     unconfirmed: Option<Unconfirmed>,
 }
 
-/// The published state while a log inherited from Apache Kafka may have an uncommitted tail; see
+/// The state of a log that was inherited from Apache Kafka and may have an uncommitted tail; see
 /// [`crate::foreign_log`].
 pub(crate) struct Unconfirmed {
     /// The image that is known to be committed: that of the latest local snapshot.
@@ -398,7 +398,8 @@ pub(crate) fn write_snapshot(
     Ok(dir.join(snapshot.id().file_name()))
 }
 
-/// Persists the mark of a snapshot that is about to replace the log, so that crash recovery knows its entry id.
+/// Persists the [`Mark`] of a snapshot that is about to replace the log. Crash recovery needs it to find the last Raft
+/// entry that the snapshot includes.
 pub(crate) fn note_incoming(dir: &Path, incoming: &Mark) -> io::Result<()> {
     let marks = Marks::read(dir)?.unwrap_or_default();
     Marks { incoming: Some(incoming.clone()), ..marks }.write(dir)

@@ -38,13 +38,13 @@ pub type SourceFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send
 /// Every call must eventually complete, with a response or an error. An observer sends one request at a time; dropping
 /// the future cancels the request.
 pub trait MetadataSource: Send + Sync + 'static {
-    /// Fetches batches from `from` on, waiting a while for new ones. `last_epoch` is the epoch of the observer's last
-    /// record, 0 if it has none. Returns about `max_bytes`, but always at least one whole batch if there is any. The
-    /// last batch may be cut short, and batches may lie above the high watermark.
+    /// Fetches batches starting at offset `from`, waiting a while if there are none yet. `last_epoch` is the epoch of
+    /// the observer's last record, 0 if it has none. Returns about `max_bytes`, but always at least one whole batch if
+    /// there is any. The last batch may be cut short, and batches may lie above the high watermark.
     fn fetch(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize)
     -> SourceFuture<'_, MetadataFetchResponse>;
 
-    /// Fetches a chunk of a snapshot, of at most `max_bytes` from byte `position` on.
+    /// Fetches up to `max_bytes` of a snapshot, starting at byte `position`.
     fn snapshot(&self, id: SnapshotId, position: u64, max_bytes: usize) -> SourceFuture<'_, SnapshotChunk>;
 }
 
@@ -163,7 +163,7 @@ impl Observer {
         Status::failure_in(self.status.clone()).await
     }
 
-    /// Stops fetching, closes the log, and releases the directory.
+    /// Stops fetching, closes the log, and unlocks the directory.
     pub async fn shutdown(&self) {
         if let Some(stop) = self.stop.lock().take() {
             let _ = stop.send(());

@@ -49,7 +49,7 @@ impl ImagePublisher {
         }
         let end = applied.end;
         self.images.send_replace(applied);
-        // Update the status last, so that whoever waits for this offset finds its image.
+        // Update the status last, so that the image is already published when a task waiting for this offset wakes up.
         self.status.send_modify(|status| status.end = end);
     }
 }

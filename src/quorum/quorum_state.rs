@@ -20,8 +20,7 @@ pub struct QuorumState {
     pub voted: NodeId,
     /// The directory id of that candidate.
     pub voted_directory: DirectoryId,
-    /// The voters, in the file of a quorum with static voters (data_version 0); `None` with dynamic voters
-    /// (data_version 1).
+    /// The voters of a static quorum (data_version 0); `None` for a dynamic quorum (data_version 1).
     pub static_voters: Option<Vec<NodeId>>,
 }
 

@@ -54,14 +54,15 @@ openraft::declare_raft_types!(
 pub(crate) type Raft = openraft::Raft<Types>;
 pub(crate) type Entry = openraft::Entry<Types>;
 pub(crate) type LogId = openraft::LogId<u64>;
+/// openraft's election state: a term and the candidate voted for in it. `committed` means that the candidate has won.
 pub(crate) type Vote = openraft::Vote<u64>;
 pub(crate) type Members = StoredMembership<u64, EmptyNode>;
 
 /// Result of applying an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ApplyResult {
-    /// Nothing was appended: the entry has no records, they do not start at the log end, or their epoch differs from
-    /// the entry's term.
+    /// Nothing was appended. Either the entry has no records, or its records have the wrong base offset or epoch; see
+    /// [`OffsetAndEpoch::after`].
     Skipped,
     /// The entry's records were appended; the log now ends here.
     Appended(Offset),
@@ -80,8 +81,9 @@ impl OffsetAndEpoch {
         SnapshotId { epoch: self.epoch, end: self.end }
     }
 
-    /// Returns the log end and the result after applying `entry` to a log that ends at `self`. The entry's records are
-    /// appended if and only if they start at the log end and their epoch equals the entry's term.
+    /// Computes the effect of applying `entry` to a log that ends at `self`. Returns the new log end and the result.
+    /// The entry's records are appended if and only if they start at the log end and their epoch equals the entry's
+    /// term.
     pub(crate) fn after(self, entry: &Entry) -> (Self, ApplyResult) {
         match &entry.payload {
             openraft::EntryPayload::Normal(proposal)

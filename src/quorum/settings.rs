@@ -15,7 +15,7 @@ pub struct QuorumConfig {
     pub dir: PathBuf,
     /// The controller endpoints of this node as other nodes reach them, one for each of `controller.listener.names`.
     pub endpoints: Vec<Endpoint>,
-    /// The nodes of `controller.quorum.voters`; empty if voters are dynamic.
+    /// The nodes of `controller.quorum.voters`. Even a dynamic quorum needs this list, unless it has only one voter.
     pub static_voters: Vec<NodeId>,
     /// `min.insync.replicas` of this node. It becomes the cluster-wide default if a new cluster has eligible leader
     /// replicas enabled (KIP-966).
@@ -53,9 +53,9 @@ impl ElectionConfig {
     }
 
     /// Time without a message from the leader after which a voter starts an election; `pause_ms` is the longest recent
-    /// pause between two of the leader's messages. By default the timeout is at least eight heartbeat intervals: a busy
-    /// machine, a slow disk or a lost packet must not cost a leader its role. A killed leader is detected sooner,
-    /// because its connections break.
+    /// pause between two of the leader's messages. By default the timeout is at least eight heartbeat intervals, so
+    /// that a busy machine, a slow disk or a lost packet does not trigger an election. A killed leader is detected
+    /// sooner, because its connections break.
     pub(crate) fn leader_timeout_ms(&self, pause_ms: u64) -> u64 {
         let least = self.fetch_timeout_ms.clamp(40, 800);
         pause_ms.saturating_mul(4).clamp(least, self.fetch_timeout_ms.max(least))
@@ -78,7 +78,7 @@ impl ElectionConfig {
         self.leader_timeout_ms(u64::MAX) + self.spread_ms(u64::MAX) + self.longest_vote_ms()
     }
 
-    /// The leader lease: time after a leader's message in which a voter grants no vote.
+    /// The leader lease: how long a voter rejects vote requests after each message from the leader.
     pub(crate) fn lease_ms(&self) -> u64 {
         (self.leader_timeout_ms(0) / 2).min(200)
     }

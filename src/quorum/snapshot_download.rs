@@ -81,7 +81,8 @@ impl SnapshotDownload {
 
 impl Drop for SnapshotDownload {
     fn drop(&mut self) {
-        // Ignore errors: a finished download has been renamed, and any other file is removed at the next startup.
+        // Ignore errors: the file is already gone if it was renamed, and a leftover file is removed at the next
+        // startup.
         let _ = host::fs::remove_file(&self.path);
     }
 }

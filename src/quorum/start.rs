@@ -62,8 +62,8 @@ pub enum StartError {
     NotAVoter(NodeId, Vec<NodeId>),
     /// The log lost records that were on disk.
     #[error(
-        "the metadata log ends at offset {end}, but it ended at {expected} before: this voter lost committed records; \
-         restore it, or remove it to fetch everything from the other voters"
+        "the metadata log ends at offset {end}, but had reached {expected} earlier: this voter lost committed records; \
+         restore the log, or remove it to fetch everything from the other voters"
     )]
     Short {
         /// The log end offset.
@@ -75,7 +75,7 @@ pub enum StartError {
     #[error("the quorum failed to start: {0}")]
     Raft(String),
     /// The VotersRecord has a different directory id for this voter: the disk was wiped or replaced.
-    #[error("voter {node} has its metadata in directory {expected}, but this is directory {found}")]
+    #[error("voter {node} is registered with directory id {expected}, but its metadata directory has id {found}")]
     OtherDirectory {
         /// The voter.
         node: NodeId,
@@ -228,8 +228,8 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
 /// Reconciles the journal with the metadata log. Returns the journal, and the mark (id and log position) of the last
 /// entry whose records are all in the log. Truncates the records of a partly written entry from the log.
 ///
-/// If Apache Kafka has written to the log in the meantime (the log has a newer epoch than the journal, or there is no
-/// journal), a new journal starts at the log's end. The log is then unconfirmed: its tail may not be committed.
+/// A missing journal, or a log with a newer epoch than the journal, means that Apache Kafka wrote to the log last. In
+/// that case a new journal starts at the log's end. The log is then unconfirmed: its tail may not be committed.
 fn reconcile(
     config: &QuorumConfig,
     dir: &Path,
@@ -272,7 +272,7 @@ fn reconcile(
         tracing::warn!(
             end = log_end.end.0,
             journal_end = journal_end.end.0,
-            "truncated metadata that is not in the journal"
+            "truncated metadata records that are not in the Raft journal"
         );
         log.truncate(journal_end.end, now)?;
     }
@@ -346,8 +346,8 @@ fn replay(dir: &Path, log: &MetadataLog, latest: Option<SnapshotId>) -> Result<R
     Ok(replayed)
 }
 
-/// Reads the state in the leader's snapshot that is to replace the local log. Falls back to the latest local snapshot
-/// if there is none from the leader.
+/// Loads the snapshot that the leader sent to replace the local log. If the leader's log was empty, loads the latest
+/// local snapshot instead.
 fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &Mark) -> Result<Replayed, StartError> {
     let Some(MetadataSnapshot { image, kraft_state, last_contained, .. }) = foreign_log::read_replacement(dir, mark)?
     else {
@@ -372,7 +372,7 @@ fn unconfirmed(dir: &Path, latest: Option<SnapshotId>, replaces_log: bool) -> Re
     Ok(Unconfirmed { confirmed: AppliedImage { image, end, epoch }, replaces_log })
 }
 
-/// Rejects unsupported feature levels: at any time, the cluster could write a record that this version cannot read.
+/// Rejects unsupported feature levels, because they allow records that this version of Ottla cannot read.
 pub(crate) fn check_levels(image: &Image) -> Result<(), StartError> {
     for (feature, level) in &image.features {
         let max = Feature::named(feature).map_or(0, |known| known.max);
@@ -383,9 +383,9 @@ pub(crate) fn check_levels(image: &Image) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Reads the state in a snapshot, without the log after it; returns an empty state if there is no snapshot. Only the
-/// control records, such as the voters, are taken from the bootstrap snapshot: the bootstrap records take effect once
-/// the first leader has written them to the log (KIP-1170).
+/// Reads the state in a snapshot, without the log after it; returns an empty state if there is no snapshot. For the
+/// bootstrap snapshot, reads only the control records, such as the voters. Its metadata records do not take effect
+/// until the first leader writes them to the log (KIP-1170).
 pub(crate) fn replay_snapshot(dir: &Path, latest: Option<SnapshotId>) -> Result<Replayed, StartError> {
     let mut replayed = Replayed {
         image: Image::default(),
@@ -433,7 +433,7 @@ fn check_voters(config: &QuorumConfig, found: DirectoryId, kraft_state: &KraftSt
     if expected != found && !expected.is_zero() {
         return Err(StartError::OtherDirectory { node, expected, found });
     }
-    // Voters connect to each other only at configured addresses, not at those in the metadata log.
+    // Require a configured address for every other voter: the addresses in the metadata log are not used to connect.
     if let Some(other) = ids.iter().copied().find(|id| *id != node && !config.static_voters.contains(id)) {
         return Err(StartError::NoAddress(other));
     }

@@ -26,8 +26,8 @@ pub enum EntityPart<'a> {
     Name(&'a str),
 }
 
-/// The user and client id of the clients that share one sensor, which measures their combined usage. `None` matches any
-/// name.
+/// The key of a sensor, which measures the combined usage of all clients with this user and client id. `None` matches
+/// any name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MetricTags {
     /// The user.

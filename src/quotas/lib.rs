@@ -10,10 +10,10 @@
 //! their usage. For example, a quota for a user is shared by all clients of this user.
 //!
 //! Clients can make up any number of client ids, so the number of sensors is capped. A sensor that was idle for a whole
-//! quota window holds no state and is evicted when room is needed; Kafka keeps it for an hour, for its metrics. Once
-//! [`MAX_SENSORS`] sensors are active, additional clients of users with many sensors get no sensor and are not
-//! throttled. A client that makes up that many ids evades a client-id quota anyway, and must not cause others to be
-//! throttled. Other users still get sensors.
+//! quota window holds no state and is evicted when room is needed. (Kafka keeps idle sensors for an hour, for metrics.)
+//!
+//! Once [`MAX_SENSORS`] sensors are active, only users with few sensors get new ones. A client without a sensor is not
+//! throttled. This is acceptable, because a client that keeps changing its id evades a client-id quota anyway.
 
 mod client_quotas;
 mod entity;

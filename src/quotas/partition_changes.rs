@@ -27,9 +27,10 @@ impl PartitionChangeQuotas {
         Self { window, buckets: Sensors::default() }
     }
 
-    /// Takes a token for each partition. `quota_of` returns the quota of an entity, as for [`find_quota`]. Returns the
-    /// throttle time in milliseconds: the time until the bucket is no longer overdrawn. A strict quota returns `Ok(0)`
-    /// if it accepts the change.
+    /// Takes a token for each partition. `quota_of` returns the quota of an entity, as for [`find_quota`].
+    ///
+    /// Returns the throttle time in milliseconds. Under a permissive quota, this is the time until the bucket is no
+    /// longer overdrawn. Under a strict quota, it is 0 for every accepted change.
     ///
     /// Even under a strict quota a request may overdraw the bucket. Otherwise a topic with more partitions than the
     /// bucket holds could never be created.

@@ -19,7 +19,7 @@ impl Window {
         Self { samples: samples.max(1).into(), sample_ms: i64::from(sample_seconds.max(1)) * 1_000 }
     }
 
-    /// Returns the length of one sample in milliseconds: the maximum throttle time of request and connection quotas.
+    /// Returns the length of one sample in milliseconds. Request and connection quotas never throttle for longer.
     pub fn sample_ms(&self) -> i64 {
         self.sample_ms
     }
@@ -70,13 +70,14 @@ impl Rate {
         if rate > quota { ((rate - quota) / quota * elapsed_ms).round() as i64 } else { 0 }
     }
 
-    /// Returns true if the rate is idle: the window contains no samples.
+    /// Returns true if the window contains no samples, so that this rate is equivalent to a new one.
     pub fn is_new(&mut self, window: Window, now: Timestamp) -> bool {
         self.purge(window, now);
         self.samples.is_empty()
     }
 
-    /// Returns the time since the oldest sample began, padded with empty samples if the window is not full yet.
+    /// Returns the period over which the rate is averaged: the time since the oldest sample began. If that covers fewer
+    /// than `samples - 1` samples, the length of the missing ones is added.
     fn elapsed_ms(&self, window: Window, now: Timestamp) -> f64 {
         let elapsed_ms = self.samples.front().map_or(0, |oldest| now.ms_since(oldest.begun));
         let missing = (window.samples - 1 - elapsed_ms / window.sample_ms).max(0);

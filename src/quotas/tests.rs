@@ -143,7 +143,7 @@ fn partition_mutations_are_limited_by_a_token_bucket() {
 }
 
 #[test]
-fn a_user_with_many_client_ids_does_not_lift_the_quotas_of_others() {
+fn a_user_with_many_client_ids_does_not_disable_the_quotas_of_others() {
     let mut quotas = quotas(&[("<default>", "<default>", 100.0)]);
     for id in 0..2 * MAX_SENSORS {
         quotas.record(client("mallory", &id.to_string()), 2_000.0, Timestamp(0));

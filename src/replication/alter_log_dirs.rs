@@ -36,8 +36,9 @@ pub enum FutureLogStep {
 
 /// Compares a future log with the current one.
 ///
-/// Relies on nothing but leader epochs. Since the last call the current log may have been truncated, appended to by
-/// another leader, or had its oldest records deleted, and after a crash either log may be longer than the other.
+/// Keeps no state between calls, and detects divergence by leader epochs. This is necessary because the current log can
+/// change between calls: it may be truncated, get records from a new leader, or lose its oldest records. After a crash,
+/// either log may be the longer one.
 pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep {
     let (start, end, from) = (current.start(), current.end(), future.end());
     // Start over if the future log ends below the current log's start offset, or starts above it. In the second case
@@ -122,14 +123,15 @@ impl Promotion {
         }
     }
 
-    /// Returns the directory that the controller should assign to the replica: the target once
-    /// [`PromotionStep::Assign`] was returned, even though the logs are not swapped yet; `None` before that.
+    /// Returns the directory that the controller should assign to the replica. This is `None` until the
+    /// [`PromotionStep::Assign`] step. From then on it is the target, even before the logs are swapped.
     pub fn directory(&self) -> Option<DirectoryId> {
         self.assigned.then_some(self.target)
     }
 }
 
-/// Returns the latest epoch of the current log, if the future log lacks it because the epoch has no records.
+/// Returns the current log's latest epoch if the future log lacks it. This happens when the epoch has no records,
+/// because epochs are copied only along with records.
 pub fn epoch_to_begin(current: &impl LogView, future: &impl LogView) -> Option<LeaderEpoch> {
     current.latest_epoch().filter(|epoch| future.latest_epoch() < Some(*epoch))
 }

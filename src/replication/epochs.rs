@@ -72,8 +72,9 @@ impl EpochCache {
         self.starts.range(..epoch).next_back().map(|(e, _)| *e)
     }
 
-    /// Returns the largest known epoch up to `epoch` (or `epoch` itself if there is none), and its exclusive end offset
-    /// (`LeaderEpochFileCache.endOffsetFor`). The latest epoch ends at `log_end`.
+    /// Returns the largest known epoch at or below `epoch`, and its exclusive end offset
+    /// (`LeaderEpochFileCache.endOffsetFor`). The latest epoch ends at `log_end`. If all known epochs are higher,
+    /// returns `epoch` itself and the start offset of the earliest one.
     ///
     /// Returns `(NONE, NONE)` if `epoch` is above the latest epoch, or the cache is empty.
     pub fn end_offset_for(&self, epoch: LeaderEpoch, log_end: Offset) -> (LeaderEpoch, Offset) {
@@ -98,8 +99,8 @@ impl EpochCache {
         self.starts.iter().take_while(|(_, start)| **start <= offset).last().map(|(epoch, _)| *epoch)
     }
 
-    /// Removes epochs that lie entirely below `start`, the new log start offset. The epoch that contains `start` now
-    /// starts at `start`.
+    /// Removes epochs that lie entirely below `start`, the new log start offset. The epoch that contains this offset is
+    /// trimmed to begin there.
     pub fn truncate_from_start(&mut self, start: Offset) -> bool {
         let mut spanning = None;
         let mut changed = false;

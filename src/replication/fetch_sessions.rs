@@ -72,7 +72,7 @@ pub struct SessionRequest {
     pub epoch: i32,
     /// True if topics are identified by id (since Fetch v13).
     pub uses_topic_ids: bool,
-    /// True for a follower. Follower sessions take priority over consumer sessions in eviction.
+    /// True if a follower sent the request. Its session may evict consumer sessions from a full cache.
     pub from_follower: bool,
     /// The partitions to fetch; within a session, those that are new or changed.
     pub partitions: Vec<(PartitionKey, SessionPartition)>,

@@ -4,7 +4,7 @@
 //! [`Fetcher`] tracks all partitions that are fetched from one leader, and a [`Follower`] for each of them. Neither
 //! owns a log or a connection. Drive them as follows:
 //!
-//! 1. [`Fetcher::add`] starts a partition in a leader epoch. Carry out the returned [`FollowerStep`].
+//! 1. [`Fetcher::add`] starts fetching a partition in a leader epoch. Carry out the returned [`FollowerStep`].
 //! 2. Send the result of [`Fetcher::request`] to the leader. `None` means that no partition is ready: wait until
 //!    [`Fetcher::next_ready`].
 //! 3. Pass the top-level error and session id of the response to [`Fetcher::on_response`]. If no response arrives, call
@@ -51,8 +51,8 @@ pub trait LogView {
 pub enum PartitionResponse {
     /// Records from the fetch offset on, or none.
     Records,
-    /// The logs diverge: in the leader's log, the follower's last fetched epoch ends below the fetch offset, or does
-    /// not exist.
+    /// The logs diverge: either the leader's log lacks the follower's last fetched epoch, or that epoch ends below the
+    /// fetch offset.
     Diverging {
         /// The largest epoch of the leader that is not above the follower's last fetched epoch.
         epoch: LeaderEpoch,
@@ -111,7 +111,7 @@ pub struct Backoff {
 impl Backoff {
     const FIRST_MS: i64 = 10;
 
-    /// Returns the time of the next attempt with the maximum backoff.
+    /// Returns the time at which the maximum backoff would end.
     pub fn at_most(self) -> Timestamp {
         self.now.plus_ms(self.max_ms)
     }
@@ -128,7 +128,7 @@ enum FetchState {
     Fetching,
     /// Fetching is paused until the log is truncated, or the leader's offsets are known.
     Truncating,
-    /// No fetch before this time, after an error or for a throttle.
+    /// Fetching is paused until this time, because of a backoff or a replication throttle.
     Delayed(Timestamp),
     Stopped,
 }
@@ -205,8 +205,8 @@ impl Follower {
                 };
                 let times = if self.truncated_at.0 == to { self.truncated_at.1.saturating_add(1) } else { 0 };
                 self.truncated_at = (to, times);
-                // Back off if the log diverges at the same offset again, which means that a batch has a corrupt leader
-                // epoch. Otherwise the same batches would be fetched and truncated in a tight loop.
+                // A repeated divergence at the same offset suggests that a batch has a corrupt leader epoch. Back off,
+                // so that the same batches are not fetched and truncated in a tight loop.
                 self.resume_at = (times > 0).then(|| backoff.until(times));
                 self.state = FetchState::Truncating;
                 FollowerStep::Truncate(to)
@@ -270,7 +270,7 @@ impl Follower {
 }
 
 /// Returns the offset up to which `log` and another log agree. `epoch` is the largest epoch that the two logs may have
-/// in common. It ends at `end` in the other log (`getOffsetTruncationState`).
+/// in common. `end` is that epoch's end offset in the other log (`getOffsetTruncationState`).
 pub(crate) fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) -> Offset {
     if epoch == LeaderEpoch::NONE {
         return end.min(log.end());

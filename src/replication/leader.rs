@@ -3,9 +3,9 @@
 //! [`Leader`] owns no log and sends nothing. Drive it as follows:
 //!
 //! 1. Create it with [`Leader::new`] when this broker becomes leader, with the log end offset at that time.
-//! 2. Call [`Leader::on_appended`] after each append, [`Leader::on_follower_fetch`] for each fetch of a follower, and
-//!    [`Leader::on_metadata`], [`Leader::on_brokers_changed`] and [`Leader::on_config`] when the partition
-//!    registration, the broker registrations or the configuration change, respectively.
+//! 2. Call [`Leader::on_appended`] after each append, and [`Leader::on_follower_fetch`] for each follower fetch. Call
+//!    [`Leader::on_metadata`] when the partition's metadata changes, [`Leader::on_brokers_changed`] when a broker
+//!    registration changes, and [`Leader::on_config`] when the configuration changes.
 //! 3. Call [`Leader::on_tick`] at least twice per `replica.lag.time.max.ms`, so that lagging followers leave the ISR.
 //! 4. Each of these returns [`LeaderEffects`]. Publish the new high watermark, and send the ISR change to the
 //!    controller (AlterPartition).
@@ -31,7 +31,7 @@ pub use replica_selector::{Candidate, closest_replica};
 use isr::PendingIsrChange;
 use progress::Progress;
 
-/// The registration of a partition that this broker leads, from the metadata.
+/// The registration of a partition that this broker leads: its epochs, replicas and ISR in the cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionLeadership {
     /// The leader epoch.
@@ -74,8 +74,8 @@ pub struct Leader {
     broker_id: NodeId,
     leader_epoch: LeaderEpoch,
     partition_epoch: PartitionEpoch,
-    /// The log end offset when this leader epoch started. A follower below it cannot join the ISR: this leader may not
-    /// know yet how far the previous leader had advanced the high watermark.
+    /// The log end offset when this leader epoch started. A follower below it cannot join the ISR, because the previous
+    /// leader may have committed records up to this offset.
     epoch_start: Offset,
     replicas: Vec<NodeId>,
     isr: Vec<NodeId>,
@@ -134,8 +134,9 @@ impl Leader {
     /// Applies a newer registration of the partition, in which this broker is still the leader; the leader epoch may be
     /// higher.
     ///
-    /// Ignores a registration whose partition epoch is already known from an [`IsrChangeResult`]. Applying it would
-    /// drop any ISR change sent since, and a replica being added would no longer hold back the high watermark.
+    /// Ignores a registration whose partition epoch is not newer, as when the AlterPartition response arrived first. By
+    /// then the next ISR change may be in flight. Applying the registration would drop that change, so a replica being
+    /// added could stop holding back the high watermark.
     pub fn on_metadata(
         &mut self,
         leadership: PartitionLeadership,
@@ -240,12 +241,12 @@ impl Leader {
         self.epoch_start
     }
 
-    /// Returns the ISR that the controller has confirmed, without any change in flight.
+    /// Returns the ISR that the controller has committed. A pending ISR change is not included.
     pub fn isr(&self) -> &[NodeId] {
         &self.isr
     }
 
-    /// Replaces the replicas and the ISR by those of the metadata, and drops an ISR change in flight.
+    /// Replaces the replicas and the ISR with those from the metadata, and drops any pending ISR change.
     fn update_assignment_and_isr(&mut self, leadership: PartitionLeadership) {
         self.partition_epoch = leadership.partition_epoch;
         let broker_id = self.broker_id;

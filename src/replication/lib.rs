@@ -1,4 +1,4 @@
-//! Decisions about one replica of a partition, without I/O: the caller supplies the time, random numbers and bytes, and
+//! The logic of a partition replica, without I/O. The caller supplies the time, random numbers and bytes, and
 //! carries out the returned actions.
 //!
 //! Nothing here reads a clock, touches a file or sends a request. `storage` and `broker` do that.

@@ -32,8 +32,8 @@ pub struct Producers {
     producers: BTreeMap<ProducerId, ProducerStateEntry>,
     /// Open transactions by their first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
-    /// Completed transactions by their first offset, with the offset of their marker. The marker may not be replicated
-    /// yet.
+    /// Completed transactions whose markers are not yet below the high watermark. Maps the first offset of each
+    /// transaction to the offset of its marker.
     unreplicated: BTreeMap<Offset, Offset>,
     /// Verifications of transactions that are not yet open on this partition. Only the leader has them; snapshots do
     /// not contain them.
@@ -47,8 +47,8 @@ pub struct Producers {
 pub enum BatchCheck {
     /// The batch may be appended.
     New,
-    /// The batch is one of the producer's last five. Respond with the offset of the original append, and append
-    /// nothing.
+    /// The batch is a retry of one of the producer's last five batches. Respond with the offset of the original append,
+    /// and append nothing.
     Duplicate(BatchMetadata),
 }
 
@@ -65,7 +65,7 @@ pub enum ProducerError {
         /// The latest epoch of the producer.
         current: ProducerEpoch,
     },
-    /// The first sequence number does not follow the last one.
+    /// The batch's first sequence number does not follow the producer's last appended sequence number.
     #[error("out of order sequence number for producer {id}: {sequence}, the last one is {last}")]
     Sequence {
         /// The producer id.
@@ -124,8 +124,8 @@ pub struct CompletedTxn {
     pub last_offset: Offset,
     /// True if the transaction was aborted.
     pub aborted: bool,
-    /// The last stable offset after the transaction: the start of the next open transaction, or the offset after the
-    /// marker. Goes to the `.txnindex`.
+    /// The last stable offset after the transaction: the start of the oldest transaction still open or, if there is
+    /// none, the offset after the marker. Written to the `.txnindex`.
     pub last_stable_offset: Offset,
 }
 
@@ -222,7 +222,7 @@ impl Producers {
         self.producers.get(&id).is_some_and(|entry| entry.epoch == epoch && entry.transaction.is_some())
     }
 
-    /// Returns the first offset that a read_committed consumer may not pass: the start of a transaction that is open,
+    /// Returns the offset at which read_committed consumers must stop: the start of the oldest transaction that is open
     /// or whose marker is not replicated yet. `None` means that the last stable offset is the high watermark.
     pub fn first_unstable_offset(&self) -> Option<Offset> {
         let open = self.ongoing.keys().next();
@@ -230,7 +230,8 @@ impl Producers {
         open.into_iter().chain(ended).min().copied()
     }
 
-    /// Returns the first offset of the oldest open transaction, replicated or not.
+    /// Returns the first offset of the oldest open transaction. Unlike [`Producers::first_unstable_offset`], this
+    /// ignores completed transactions whose markers are not replicated yet.
     pub fn first_undecided_offset(&self) -> Option<Offset> {
         self.ongoing.keys().next().copied()
     }
@@ -275,7 +276,7 @@ impl Producers {
         self.producers.is_empty() && self.unreplicated.is_empty()
     }
 
-    /// Returns true if the oldest open transaction had no append for `max_transaction_ms` plus five minutes. Its
+    /// Returns true if the oldest open transaction has had no append for `max_transaction_ms` plus five minutes. Its
     /// coordinator should have ended it (`ProducerStateManager.hasLateTransaction`).
     pub fn has_late_transaction(&self, now: Timestamp, max_transaction_ms: i64) -> bool {
         const BUFFER_MS: i64 = 5 * 60 * 1000;

@@ -20,9 +20,10 @@ pub use info::BatchInfo;
 pub enum AppendOrigin {
     /// A Produce request. Everything is validated.
     Client,
-    /// A coordinator of this broker: group, transaction and share state, and transaction markers.
+    /// A coordinator writing group, transaction or share state, or a transaction marker.
     Coordinator,
-    /// A follower's fetch. The leader has validated the batches: offsets are kept, and records are not read.
+    /// A follower's fetch. The leader has validated the batches: their offsets are kept, and their records are not
+    /// validated again.
     Replication,
     /// The leader of the metadata quorum. Offsets are kept.
     Raft,
@@ -61,9 +62,10 @@ pub struct Rules {
     /// The size limit of a decompressed batch, in bytes. Kafka has no such limit. The default equals the size limit of
     /// a request (`socket.request.max.bytes`).
     pub max_decompressed_bytes: usize,
-    /// `max.decompressed.message.bytes`: the size limit of the key and value of a compressed record, in bytes.
+    /// `max.decompressed.message.bytes`: the size limit of a record's key plus value after decompression, in bytes.
+    /// Applies only to compressed batches.
     pub max_decompressed_record_bytes: usize,
-    /// True if the request may contain zstd: since Produce v7 (KIP-110).
+    /// True if the request may contain zstd batches, which requires Produce v7 or later (KIP-110).
     pub zstd_allowed: bool,
     /// The source of the append.
     pub origin: AppendOrigin,
@@ -87,8 +89,8 @@ impl Default for Rules {
     }
 }
 
-/// Batches that passed validation. The log assigns base offsets and leader epochs, unless the [`AppendOrigin`] is one
-/// whose offsets are kept.
+/// Batches that passed validation. The log assigns base offsets and leader epochs, unless the origin is
+/// [`AppendOrigin::Replication`] or [`AppendOrigin::Raft`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validated {
     /// The bytes to append: the original ones, unless the batch was patched or rebuilt. Whole batches only.

@@ -1,5 +1,5 @@
-//! Transactions that wait to be sent to one broker, whose transaction coordinators will verify them. They are batched,
-//! with one request in flight at a time (KIP-890, `AddPartitionsToTxnManager`).
+//! A queue of transactions to verify with the transaction coordinator on one broker. The transactions are sent in
+//! batches, with one request in flight at a time (KIP-890, `AddPartitionsToTxnManager`).
 
 use std::collections::VecDeque;
 
@@ -24,8 +24,8 @@ pub struct UnverifiedTransaction<W> {
     pub waiter: W,
 }
 
-/// The queue for one broker. Call [`VerificationQueue::add`], and if it returns true, send the transactions of
-/// [`VerificationQueue::next_request`], one request after the other, until there are none.
+/// The queue for one broker. When [`VerificationQueue::add`] returns true, call [`VerificationQueue::next_request`] and
+/// send the returned transactions. Repeat after each response until no transactions are returned.
 #[derive(Debug)]
 pub struct VerificationQueue<W> {
     waiting: VecDeque<UnverifiedTransaction<W>>,

@@ -11,7 +11,8 @@ use crate::FileSlice;
 const MAX_ENTRIES: u32 = wire::guard::MAX_ENTRIES as u32;
 /// Requests with at most this many entries do not count as large, and are admitted at once.
 const MAX_FREE_ENTRIES: usize = 1_000;
-/// Requests with more entries than this run on threads of their own: each entry takes at least a microsecond.
+/// Requests with more entries than this run on a separate thread, so that they do not stall other tasks. Each entry
+/// takes at least a microsecond to handle.
 pub const LONG_REQUEST_ENTRIES: usize = 250;
 
 /// Permits for large requests, one for each entry.
@@ -45,7 +46,7 @@ impl Admission {
     }
 }
 
-/// Returns true if a request may take long: it has many entries, or its API can be expensive even with few entries.
+/// Returns true if a request may be slow: it has many entries, or its API can be expensive even with few entries.
 fn is_long(api: ApiKey, entries: usize) -> bool {
     match api {
         ApiKey::DescribeConfigs

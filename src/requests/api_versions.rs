@@ -49,8 +49,8 @@ pub fn api_versions_response(
                 .with_min_version(feature.min)
                 .with_max_version(feature.max)
         });
-    // Add `kraft.version` separately, because it is not in the metadata image. Its level is 1 if and only if
-    // `controller.quorum.voters` is not set.
+    // Add `kraft.version` separately, because it is not in the metadata image. Its level is 1 for a dynamic quorum,
+    // that is, when `controller.quorum.voters` is not set.
     let kraft = listener_apis.has_dynamic_voters.then_some(("kraft.version", 1));
     let finalized = listener_apis.image.features.iter().map(|(name, level)| (name.as_ref(), *level));
     let finalized = finalized.chain(kraft).map(|(name, level): (&str, i16)| {

@@ -25,7 +25,7 @@ use crate::text::{text, text_or_null};
 use crate::{CredentialStore, FileSlice, SaslListener};
 
 /// Minimum time between two re-authentications, in milliseconds (`KafkaChannel`). The first re-authentication may come
-/// at any time: the client may have connected with a token that was about to expire.
+/// at any time: the client may have connected with a credential that was about to expire.
 const MIN_REAUTHENTICATION_INTERVAL_MS: u64 = 1_000;
 
 /// The authentication of one client.
@@ -101,7 +101,8 @@ impl Authenticator {
         Some((principal, user.by_delegation_token))
     }
 
-    /// Handles a request as part of the authentication. Returns `None` for an ordinary request that is allowed now.
+    /// Handles a frame of the SASL exchange, or closes the connection if the request is not allowed now. Returns `None`
+    /// for any other request, which the caller then handles.
     pub(crate) async fn handle(&self, frame: &Bytes, session: &Arc<Session>) -> Option<RequestOutcome> {
         let api = frame.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok());
         let received = self.state.lock().classify(api);

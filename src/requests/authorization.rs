@@ -59,8 +59,8 @@ enum Audit {
 }
 
 impl Authorization {
-    /// Returns the rights of a request's client. Without an authorizer, and for requests of the node itself, all
-    /// operations are allowed.
+    /// Returns the rights of a request's client. Without an authorizer, and for requests that the node sends to itself,
+    /// all operations are allowed.
     pub fn new(authorizer: Option<&Arc<Authorizer>>, image: &Image, context: &Context) -> Self {
         Self::of_session(authorizer, image, context.session(), context.key())
     }
@@ -103,7 +103,7 @@ impl Authorization {
         self.decide(operation, ResourceType::Cluster, CLUSTER, Audit::Attempt)
     }
 
-    /// Returns true if the client may perform `operation` on a resource of any type.
+    /// Returns true if the client may perform `operation` on the resource with the given type and name.
     pub fn allows(&self, operation: AclOperation, resource_type: ResourceType, name: &str) -> bool {
         self.decide(operation, resource_type, name, Audit::Attempt)
     }

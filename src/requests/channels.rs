@@ -30,7 +30,7 @@ pub fn controller_channel(config: &SharedConfig) -> Result<ChannelBuilder, Strin
     }
 }
 
-/// The broker listener that the console connects to on behalf of its users.
+/// The broker listener that the web console connects to on behalf of its users.
 #[derive(Clone, Debug)]
 pub struct UserListener {
     /// The listener's advertised address, as `HOST:PORT`.
@@ -41,11 +41,12 @@ pub struct UserListener {
 }
 
 impl UserListener {
-    /// Chooses the first listener that takes a password. If no listener authenticates its clients, chooses the first
-    /// listener instead. `address` maps a listener's name to its advertised host and port.
+    /// Chooses the first listener that accepts passwords (SASL PLAIN or SCRAM). If no listener authenticates its
+    /// clients, chooses the first listener instead. `address` maps a listener's name to its advertised host and port.
     ///
     /// # Errors
-    /// Some listener authenticates its clients but none takes a password, or the TLS or SASL configuration is invalid.
+    /// No listener accepts passwords although at least one authenticates its clients, or the TLS or SASL configuration
+    /// is invalid.
     pub fn new(config: &SharedConfig, address: impl Fn(&str) -> Option<(String, u16)>) -> Result<Self, String> {
         let current = config.load_full();
         let listeners = &current.listeners;
@@ -74,7 +75,7 @@ impl UserListener {
                 open = Some(Self { address, tls: tls()?, mechanisms: Vec::new() });
             }
         }
-        open.filter(|_| is_open_to_all).ok_or_else(|| "no listener accepts users with a password".to_owned())
+        open.filter(|_| is_open_to_all).ok_or_else(|| "no listener has SASL PLAIN or SCRAM enabled".to_owned())
     }
 
     /// Returns true if users must log in.

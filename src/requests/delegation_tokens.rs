@@ -34,7 +34,7 @@ impl DelegationTokens {
     /// Reads the configuration.
     pub fn new(config: &NodeConfig) -> Self {
         let secret = config.value("delegation.token.secret.key").and_then(Value::as_str);
-        // Treat an empty key as unset, as Kafka does. With it, anybody could compute a token's password from its id.
+        // Treat an empty key as unset, as Kafka does. Otherwise anybody could compute a token's password from its id.
         let secret = secret.filter(|secret| !secret.is_empty()).map(str::to_owned);
         Self { secret, derived: Mutex::default() }
     }
@@ -69,7 +69,8 @@ impl DelegationTokens {
         })
     }
 
-    /// Calls `work` with the secrets of a token. Drops those of removed tokens once the cache outgrows the metadata.
+    /// Calls `work` with the secrets of a token. If the cache has more tokens than the metadata does, first evicts the
+    /// tokens that no longer exist.
     fn with<T>(&self, image: &Image, token_id: &str, work: impl FnOnce(&mut Derived) -> T) -> Option<T> {
         let secret = self.secret.as_ref()?;
         let mut derived = self.derived.lock();
@@ -81,8 +82,8 @@ impl DelegationTokens {
     }
 }
 
-/// Returns true if the client may use the delegation token APIs: it is authenticated, and not by a token
-/// (`KafkaApis.allowTokenRequests`).
+/// Returns true if the client may use the delegation token APIs (`KafkaApis.allowTokenRequests`). The client must have
+/// authenticated with something other than a delegation token.
 pub fn may_request_tokens(session: &Session) -> bool {
     let is_authenticated = match session.protocol {
         _ if session.is_forwarded => true,

@@ -10,8 +10,8 @@ use wire::HandlerResponse;
 use crate::text::{owned_or_none, text, text_or_null};
 use crate::{Authorization, FileSlice};
 
-/// Builds the response of a broker or a controller. `is_enabled` is false without an authorizer; `kafka-acls` and
-/// MirrorMaker expect SECURITY_DISABLED then.
+/// Builds the response of a broker or a controller. If no authorizer is configured (`is_enabled` is false), responds
+/// with SECURITY_DISABLED, as `kafka-acls` and MirrorMaker expect.
 pub fn describe_acls(
     rights: &Authorization,
     is_enabled: bool,

@@ -25,7 +25,7 @@ pub(crate) struct KeySource {
     pub(crate) refresh_ms: u64,
 }
 
-/// The keys of all URLs in the configuration. They are fetched when the first client authenticates.
+/// The cached keys, by JWKS URL. Keys are not fetched until a client presents a token.
 #[derive(Default)]
 pub struct JsonWebKeys(Mutex<BTreeMap<String, Arc<KeySet>>>);
 
@@ -72,11 +72,11 @@ impl JsonWebKeys {
         match fetched.map_err(|error| error.to_string()).and_then(|fetched| fetched) {
             Ok(keys) => {
                 if !is_file {
-                    info!(url = source.url, keys = keys.len(), "fetched the keys for OAUTHBEARER");
+                    info!(url = source.url, keys = keys.len(), "fetched the JWKS for OAUTHBEARER");
                 }
                 set.keys.store(Some(Arc::new(Keys { keys, since: monotonic() })));
             }
-            Err(reason) => warn!(url = source.url, reason, "the keys for OAUTHBEARER cannot be fetched"),
+            Err(reason) => warn!(url = source.url, reason, "failed to fetch the JWKS for OAUTHBEARER"),
         }
         *last_attempt = Some(monotonic());
     }

@@ -7,7 +7,7 @@
 //! - [`LoginSettings`] caches the parsed SASL settings and principal mapping rules of each listener.
 //! - [`JsonWebKeys`] caches the keys that verify OAUTHBEARER tokens.
 //! - [`inter_broker_channel`] and [`controller_channel`] configure connections to other nodes; [`UserListener`]
-//!   configures the connections of console users.
+//!   configures the connections that the web console opens on behalf of its users.
 //! - [`FileSlice`] is a response part that is sent from a file; [`ListResponse`] is a response with one long list.
 //! - [`own_requests`] handles the requests that a node sends to itself.
 //! - [`api_versions`] and [`describe_configs`] build the responses common to brokers and controllers.

@@ -10,7 +10,7 @@ use crate::FileSlice;
 
 /// Size limit in bytes of a list response: librdkafka rejects larger ones (`receive.message.max.bytes`).
 const MAX_BYTES: usize = 100_000_000;
-/// Responses up to this size in bytes are built concurrently; only one at a time may grow larger.
+/// The size in bytes above which a response counts as large. Only one large response is built at a time.
 const FREE_BYTES: usize = 1 << 20;
 /// The permit to grow beyond [`FREE_BYTES`].
 static LARGE: Semaphore = Semaphore::const_new(1);
@@ -18,8 +18,8 @@ static LARGE: Semaphore = Semaphore::const_new(1);
 /// Elements beyond the size limit fail with POLICY_VIOLATION and this message.
 pub const TOO_LARGE: &str = "The response has reached its size limit; request fewer entries at a time.";
 
-/// A response with one list. Create it, [`push`](Self::push) each element, and [`finish`](Self::finish). Once it
-/// [`is_full`](Self::is_full), push errors only.
+/// A response with one list. Create it, [`push`](Self::push) each element, and [`finish`](Self::finish). Once
+/// [`is_full`](Self::is_full) returns true, push only elements that report an error.
 pub struct ListResponse {
     /// The encoder, or the reason why encoding failed.
     encoder: Result<wire::Listing, String>,

@@ -10,7 +10,7 @@ use tracing::error;
 
 use crate::{SaslListener, principal_mapper};
 
-/// Parses the login settings of a listener for its first connection, and again after each configuration change.
+/// A cache of each listener's login settings. They are parsed on first use, and again after a configuration change.
 #[derive(Default)]
 pub struct LoginSettings {
     sasl: ByListener<SaslListener>,
@@ -27,7 +27,7 @@ impl LoginSettings {
             // The configuration was validated at startup, but may have changed since. If it is invalid now, fall back
             // to empty SASL settings, with which no client can authenticate.
             let sasl = SaslListener::new(config, listener);
-            sasl.inspect_err(|reason| error!(reason, "clients cannot authenticate")).unwrap_or_default()
+            sasl.inspect_err(|reason| error!(reason, "invalid SASL settings: all logins will fail")).unwrap_or_default()
         })
     }
 

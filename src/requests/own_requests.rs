@@ -15,7 +15,7 @@ pub fn own_session(listeners: &Listeners, listener: &str) -> Arc<Session> {
     Arc::new(Session { is_own: true, ..session })
 }
 
-/// Handles a request, and returns its response; `None` if the handler gives no response or an already encoded one.
+/// Handles a request, and returns its response; `None` if there is no response, or the handler has already encoded it.
 pub async fn handle_own<N, R>(node: &N, session: &Arc<Session>, request: R) -> Option<R::Response>
 where
     N: Handle<R>,

@@ -39,7 +39,7 @@ pub(crate) struct KerberosRules {
     pub(crate) short_namer: KerberosShortNamer,
 }
 
-/// The SASL mechanisms of a listener, and the limits for clients that authenticate.
+/// The SASL mechanisms of a listener, with their settings and the limits that apply during authentication.
 #[derive(Clone, Debug, Default)]
 pub struct SaslListener {
     /// `sasl.enabled.mechanisms`.
@@ -68,7 +68,7 @@ impl SaslListener {
         for name in enabled.unwrap_or_default() {
             let mechanism = Mechanism::from_name(name).ok_or_else(|| {
                 format!(
-                    "listener {listener}: the SASL mechanism {name} is not supported; sasl.enabled.mechanisms may have {}",
+                    "listener {listener}: SASL mechanism {name} is not supported; sasl.enabled.mechanisms accepts {}",
                     Mechanism::ALL.map(Mechanism::name).join(", ")
                 )
             })?;
@@ -154,7 +154,7 @@ fn token_rules(config: &NodeConfig, listener: &str) -> Result<TokenRules, String
         Some(class) if SIGNED_TOKENS.contains(&class) => {}
         Some(class) => {
             return Err(format!(
-                "listener {listener}: oauthbearer.{CALLBACK_HANDLER}: the class {class} is not supported, but {} is",
+                "listener {listener}: oauthbearer.{CALLBACK_HANDLER}: the class {class} is not supported; use {}",
                 SIGNED_TOKENS[0]
             ));
         }

@@ -14,7 +14,7 @@ pub fn text_or_null<T: Into<String>>(value: Option<T>) -> Option<StrBytes> {
     value.map(text)
 }
 
-/// Copies a nullable string from the codec: the original is a slice that keeps the whole request frame in memory.
+/// Copies a nullable string out of a request. Keeping the original slice would keep the whole request frame in memory.
 pub fn owned_or_none(value: Option<StrBytes>) -> Option<String> {
     value.map(|text| text.to_string())
 }

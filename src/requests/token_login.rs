@@ -12,7 +12,7 @@ use crate::sasl_listener::{login_module, oauthbearer_value};
 /// The configuration key for the class that retrieves tokens. Custom Java classes cannot be loaded.
 const CALLBACK_HANDLER: &str = "sasl.login.callback.handler.class";
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
-/// The configuration keys for a signed JWT assertion, the alternative to a client secret.
+/// The configuration keys for logging in with a signed JWT assertion, which is not supported.
 const ASSERTIONS: [&str; 2] = ["assertion.file", "assertion.claim.iss"];
 
 /// Returns the token source and refresh rules with which this node authenticates to other nodes on `listener`.
@@ -34,7 +34,7 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
         Some(class) => {
             let supported = format!("{PACKAGE}.OAuthBearerLoginCallbackHandler");
             let text =
-                format!("oauthbearer.{CALLBACK_HANDLER}: the class {class} is not supported, but {supported} is");
+                format!("oauthbearer.{CALLBACK_HANDLER}: the class {class} is not supported; use {supported} instead");
             return Err(invalid(text));
         }
     };

@@ -30,8 +30,8 @@ pub enum Rule {
     SuperUser,
     /// This ACL allows or denies the operation.
     Acl(Box<Acl>),
-    /// No ACL matches. The operation is allowed only if no ACL covers the resource and `allow.everyone.if.no.acl.found`
-    /// is true.
+    /// No ACL matches. The operation is allowed only if the resource has no ACLs at all and
+    /// `allow.everyone.if.no.acl.found` is true.
     Default {
         /// True if the operation is allowed.
         is_allowed: bool,
@@ -81,7 +81,7 @@ impl fmt::Display for Rule {
 }
 
 impl Client {
-    /// Returns the client with this principal and address. `host` is the address in Java's format.
+    /// Creates a client. `host` is its IP address, formatted as Java's `InetAddress.getHostAddress` does.
     pub fn new(principal: &KafkaPrincipal, host: String) -> Self {
         Self { principal: principal.to_string(), host }
     }
@@ -124,8 +124,8 @@ impl Authorizer {
 
     /// Returns the rule that decides whether the client may do `operation` on a resource.
     ///
-    /// A DENY ACL overrides any ALLOW ACL. If no ACL matches, the operation is denied as long as some ACL covers the
-    /// resource, even one for another principal.
+    /// A DENY ACL overrides any ALLOW ACL. If no ACL matches the client and the operation, access is denied.
+    /// `allow.everyone.if.no.acl.found` changes that only for resources that have no ACLs for any principal.
     pub fn authorize(
         &self,
         acls: &Acls,
@@ -224,7 +224,7 @@ impl<'a> Search<'a> {
                     continue;
                 }
             } else if !(is_literal && acl.resource_name == WILDCARD) {
-                // Skip to the common prefix: no name in between can be a prefix of the resource name.
+                // Jump to the ACLs for `common`: none of the skipped names can be a prefix of the resource name.
                 candidates = acls.starting_at(first(common));
                 continue;
             }

@@ -67,7 +67,7 @@ impl RefreshRules {
         let earliest = now.saturating_add(self.min_period_seconds.saturating_mul(1_000));
         let latest = end.saturating_sub(self.buffer_seconds.saturating_mul(1_000));
         match earliest > latest {
-            // The token expires too soon for both `min_period_seconds` and `buffer_seconds`, so ignore both settings.
+            // The remaining lifetime is less than `min_period_seconds` plus `buffer_seconds`, so ignore both settings.
             true => after(now),
             false => after(token.issued_at_ms.unwrap_or(now)).clamp(earliest, latest),
         }
@@ -114,7 +114,7 @@ impl UnsecuredTokens {
         }
         match claims.get(principal_claim).and_then(Value::as_str).is_some_and(|user| !user.trim().is_empty()) {
             true => Ok(Self { claims, lifetime_seconds }),
-            false => Err(format!("unsecuredLoginStringClaim_{principal_claim} is not set, so this node has no token")),
+            false => Err(format!("unsecuredLoginStringClaim_{principal_claim} must be set to this node's user name")),
         }
     }
 

@@ -32,7 +32,7 @@ pub struct TokenRejection {
 }
 
 impl TokenRejection {
-    /// Rejects an invalid token.
+    /// Creates a rejection with the status `invalid_token`.
     pub fn new(reason: impl Into<String>) -> Self {
         Self { missing_scope: None, reason: reason.into() }
     }
@@ -105,17 +105,17 @@ impl UnsecuredTokenRules {
 
         let now = now.0 as f64;
         if issued.is_some_and(|issued| issued * 1_000.0 > now + self.clock_skew_ms) {
-            return Err(invalid("it was issued in the future"));
+            return Err(invalid("the token was issued in the future"));
         }
         if now - self.clock_skew_ms >= expires * 1_000.0 {
-            return Err(invalid("it has expired"));
+            return Err(invalid("the token has expired"));
         }
         if issued.is_some_and(|issued| expires <= issued) {
-            return Err(invalid("it expires before it was issued"));
+            return Err(invalid("exp is not later than iat"));
         }
         if !self.required_scope.iter().all(|required| scope.contains(required.as_str())) {
             let missing_scope = Some(format!("[{}]", self.required_scope.join(", ")));
-            return Err(TokenRejection { missing_scope, reason: "it lacks a required scope".to_owned() });
+            return Err(TokenRejection { missing_scope, reason: "the token lacks a required scope".to_owned() });
         }
         let expires_at_ms = Some((expires * 1_000.0).round() as i64);
         Ok(AuthenticatedUser { expires_at_ms, ..AuthenticatedUser::new(user.to_owned()) })
@@ -169,7 +169,7 @@ impl SignedTokenRules {
         }
         let issuer = claim(claims, "iss").and_then(Value::as_str);
         if self.issuer.is_some() && self.issuer.as_deref() != issuer {
-            return Err(invalid(format!("it was issued by {issuer:?}")));
+            return Err(invalid(format!("iss is {issuer:?}, which does not match sasl.oauthbearer.expected.issuer")));
         }
         let expires = self.check_times(claims, now.0.div_euclid(1_000))?;
         self.check_scope(claims)?;
@@ -190,7 +190,7 @@ impl SignedTokenRules {
         let is_expected = |audience: &Value| audience.as_str().is_some_and(|it| self.audiences.iter().any(|a| a == it));
         match audiences.iter().any(is_expected) && audiences.iter().all(Value::is_string) {
             true => Ok(()),
-            false => Err(TokenRejection::new("it is for another audience (sasl.oauthbearer.expected.audience)")),
+            false => Err(TokenRejection::new("aud does not match sasl.oauthbearer.expected.audience")),
         }
     }
 
@@ -207,13 +207,13 @@ impl SignedTokenRules {
         let issued = time("iat")?.ok_or_else(|| invalid("iat is missing"))?;
         let not_before = time("nbf")?.unwrap_or(i64::MIN);
         if now.saturating_sub(self.clock_skew_seconds) >= expires {
-            return Err(invalid("it has expired"));
+            return Err(invalid("the token has expired"));
         }
         if expires < issued || expires < not_before {
-            return Err(invalid("it expires before it is valid"));
+            return Err(invalid("exp is earlier than iat or nbf"));
         }
         if now.saturating_add(self.clock_skew_seconds) < not_before {
-            return Err(invalid("it is not valid yet"));
+            return Err(invalid("the token is not valid yet"));
         }
         if expires < 0 || issued < 0 {
             return Err(invalid("exp or iat is negative"));

@@ -21,7 +21,7 @@ pub enum ScramMechanism {
     Sha512 = 2,
 }
 
-/// The stored form of a password: it verifies a client, but does not let anyone log in.
+/// The stored form of a password. It is enough to verify a client, but not to log in as that client.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramCredential {
     /// The salt.

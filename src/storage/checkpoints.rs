@@ -32,7 +32,7 @@ pub enum CheckpointError {
     /// The file cannot be read or written.
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    /// The text is not a checkpoint.
+    /// The file is not in the checkpoint format.
     #[error("{0} is malformed at line {1}")]
     Malformed(String, usize),
 }

@@ -15,7 +15,7 @@ pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 
 /// The lock of a directory. Clones share it; dropping the last one releases it.
 #[derive(Clone, Debug)]
-pub struct DirLock(#[allow(dead_code, reason = "held, not used")] Arc<host::fs::File>);
+pub struct DirLock(#[allow(dead_code, reason = "the file is only kept open to hold the lock")] Arc<host::fs::File>);
 
 /// Why a directory cannot be locked.
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +66,7 @@ impl LogDir {
         self.failure.get().is_none()
     }
 
-    /// Returns true if the directory gets no new partitions (KIP-1066).
+    /// Returns true if the directory is cordoned: no new partitions are placed in it (KIP-1066).
     pub fn is_cordoned(&self) -> bool {
         self.cordoned.load(Ordering::Acquire)
     }

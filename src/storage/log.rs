@@ -83,12 +83,11 @@ pub struct Log {
     first_unstable: AtomicI64,
     recovery_point: AtomicI64,
     epochs: RwLock<EpochCache>,
-    /// True if `leader-epoch-checkpoint` is outdated. The file is written before the first record of the newest epoch;
-    /// until then it lacks only epochs without records, which no replica needs.
+    /// True if `leader-epoch-checkpoint` is outdated. The file is updated before the next append. The delay is safe:
+    /// the missing epochs have no records, so no replica needs them.
     epochs_unwritten: AtomicBool,
     writer: Mutex<Writer>,
-    /// Held during a flush, and taken before `writer`: the recovery point must not move before a concurrent flush has
-    /// finished.
+    /// Serializes flushes, so that one flush cannot advance the recovery point while another is still syncing.
     flushing: Mutex<()>,
     /// True if a sealed (no longer active) segment has unsynced files, for example its indexes.
     is_sealed_dirty: AtomicBool,
@@ -147,8 +146,8 @@ struct Writer {
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// True if the recovery point on disk must be lowered before the next roll, because it marks the active segment as
-    /// flushed although that segment's rebuilt indexes are not synced yet.
+    /// True if the recovery point on disk must be lowered before the next roll. The value on disk marks the active
+    /// segment as flushed, but that segment's indexes were rebuilt and are not synced yet.
     is_limited: bool,
     closed: bool,
 }
@@ -218,15 +217,15 @@ impl Log {
         self.segments.read().len()
     }
 
-    /// Raises the high watermark, at most to the log end offset. Only a truncation lowers it, so of two concurrent
-    /// calls the higher offset wins.
+    /// Raises the high watermark, at most to the log end offset. An offset below the current high watermark is ignored,
+    /// so concurrent calls cannot move it backwards.
     pub fn set_high_watermark(&self, offset: Offset) {
         {
             let log_end = self.log_end.read();
             self.high_watermark.fetch_max(offset.min(log_end.end).0, Ordering::AcqRel);
         }
-        // Update the first unstable offset. That takes the writer lock, so skip it unless a transaction is open or its
-        // marker is not replicated yet.
+        // Update the first unstable offset. To avoid taking the writer lock needlessly, do so only while a transaction
+        // is open or its marker is not replicated yet.
         if self.first_unstable.load(Ordering::Acquire) != i64::MAX {
             let mut writer = self.writer.lock();
             writer.producers.on_high_watermark(self.high_watermark());
@@ -234,8 +233,8 @@ impl Log {
         }
     }
 
-    /// Returns the largest epoch in the log up to `epoch`, and its end offset; -1 for both if `epoch` is later than the
-    /// latest one (`LeaderEpochFileCache.endOffsetFor`).
+    /// Returns the log's largest leader epoch at or below `epoch`, and the offset where it ends. Both are -1 if `epoch`
+    /// is above the log's latest epoch (`LeaderEpochFileCache.endOffsetFor`).
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         let end = self.end_offset();
         self.epochs.read().end_offset_for(epoch, end)
@@ -272,8 +271,8 @@ impl Log {
         self.failure.get().map(|failure| failure.reason.as_str())
     }
 
-    /// Returns whether the log is offline: its disk or log directory failed, or corrupt files caused a change to the
-    /// log to fail midway.
+    /// Returns whether the log is offline: its disk or log directory failed, or a modification failed midway because of
+    /// corrupt files.
     pub fn is_offline(&self) -> bool {
         self.failure.get().is_some()
     }
@@ -297,7 +296,7 @@ impl Log {
     fn fail(&self, error: std::io::Error) -> StorageError {
         let failure = Failure { reason: error.to_string(), is_corruption: error::is_corruption(&error) };
         if self.failure.set(failure).is_ok() {
-            tracing::error!(dir = %self.dir().display(), %error, "the log failed");
+            tracing::error!(dir = %self.dir().display(), %error, "the log failed and is now offline");
         }
         error.into()
     }

@@ -38,7 +38,7 @@ pub use open::LogManagerError;
 
 use housekeeping::Schedule;
 
-/// Configuration of all logs. [`LogManagerConfig::new`] returns Kafka's defaults.
+/// The log manager's configuration. [`LogManagerConfig::new`] returns Kafka's defaults.
 #[derive(Clone, Debug)]
 pub struct LogManagerConfig {
     /// `log.dirs`.
@@ -216,7 +216,7 @@ impl LogManager {
         }
     }
 
-    /// Handles an error of a partition's log. After an I/O error, the log directory goes offline with all its logs.
+    /// Handles an error from a partition's log. After an I/O error, the log directory goes offline with all its logs.
     /// Corrupt files affect only this partition.
     pub fn failed(&self, at: &TopicPartition, error: &StorageError) {
         let hosted = self.logs.read().get(at).cloned();

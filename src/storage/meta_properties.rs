@@ -16,7 +16,7 @@ pub struct MetaProperties {
     pub cluster_id: ClusterId,
     /// The node id.
     pub node_id: NodeId,
-    /// The directory id; `None` in files from before Kafka 3.7, which get one at the next start.
+    /// The directory id; `None` in files from before Kafka 3.7. A missing id is generated at startup.
     pub directory_id: Option<DirectoryId>,
 }
 

@@ -27,7 +27,7 @@ pub struct Problem {
 /// A log directory that is being checked.
 #[derive(Debug)]
 pub struct LogDirCheck {
-    /// The directories of the logs, except for deleted and stray ones.
+    /// The partition directories, except for deleted and stray ones.
     pub logs: Vec<PathBuf>,
     /// The offset checkpoints that could be read, each with its file name.
     checkpoints: Vec<(&'static str, Offsets)>,
@@ -47,8 +47,8 @@ fn problem(path: &Path, message: impl ToString) -> Problem {
 }
 
 impl LogDirCheck {
-    /// Checks `meta.properties` and the offset checkpoints, and lists the logs. `dir` may also be the directory of one
-    /// log.
+    /// Checks `meta.properties` and the offset checkpoints, and lists the logs. `dir` may also be a partition directory
+    /// such as `orders-0`, in which case only that log is listed.
     ///
     /// # Errors
     /// The directory cannot be read.

@@ -9,8 +9,8 @@ pub struct ChannelMetrics {
     pub requests: Counter,
     /// Responses that this node has received.
     pub responses: Counter,
-    /// The bytes of the requests.
+    /// The total size of the requests, in bytes.
     pub outgoing_bytes: Counter,
-    /// The bytes of the responses.
+    /// The total size of the responses, in bytes.
     pub incoming_bytes: Counter,
 }

@@ -1,5 +1,5 @@
 //! Client telemetry (KIP-714, `ClientMetricsManager`): clients push their metrics to a broker, which reports them
-//! alongside the broker metrics. Apache Kafka discards them unless a metrics reporter plug-in is installed.
+//! alongside the broker metrics. Apache Kafka collects client metrics only if a metrics reporter plug-in is installed.
 //!
 //! 1. [`ClientTelemetry::set_subscriptions`] sets which metrics clients push, and how often.
 //! 2. [`ClientTelemetry::subscription`] responds to GetTelemetrySubscriptions, [`ClientTelemetry::push`] to PushTelemetry.
@@ -19,14 +19,15 @@ use crate::{Kind, Page};
 use payload::{DataPoint, Series};
 pub use subscription::{ClientInfo, Subscription};
 
-/// The maximum number of clients. Beyond it, the least recently seen is evicted
+/// The maximum number of clients. At the limit, a new client replaces the least recently seen one
 /// (`ClientMetricsManager.CACHE_MAX_SIZE`).
 const MAX_CLIENTS: usize = 16_384;
 /// The maximum number of series per client. Additional series are dropped.
 const MAX_SERIES: usize = 500;
 /// The maximum number of series across all clients. Additional series are dropped.
 const MAX_TOTAL_SERIES: usize = 100_000;
-/// The maximum length in bytes of a string that a client chooses: its id, its software, a metric name, a label.
+/// The maximum length in bytes of a client id, software name or version, metric name, or label. Longer strings are
+/// truncated.
 const MAX_TEXT: usize = 200;
 /// An idle client expires after three push intervals or this many milliseconds, whichever is longer.
 const MIN_EXPIRY_MS: i64 = 60_000;
@@ -63,9 +64,9 @@ struct Client {
 pub struct ClientReport {
     /// The id of the client instance.
     pub id: Uuid,
-    /// The client.
+    /// The client's `client.id`, software and address.
     pub info: ClientInfo,
-    /// The milliseconds since its last request.
+    /// The time since its last request, in milliseconds.
     pub silent_ms: i64,
     /// Its metrics, sorted by name.
     pub metrics: Vec<ClientMetric>,
@@ -205,7 +206,7 @@ impl ClientTelemetry {
     pub fn write(&self, page: &mut Page, now: Timestamp) {
         let mut state = self.0.lock();
         state.clients.retain(|_, client| !client.has_expired(now));
-        // The format allows only one type per name. If clients disagree about the type, use the first one.
+        // Prometheus allows only one type per metric name. If clients disagree about the type, use the first one.
         let mut by_name: BTreeMap<&str, (Kind, Vec<ClientValue<'_>>)> = BTreeMap::new();
         for (id, client) in &state.clients {
             for (series, value) in &client.series {
@@ -273,7 +274,7 @@ impl Client {
         if self.is_terminating {
             return Err(ErrorCode::InvalidRequest);
         }
-        // Accept the first push after GetTelemetrySubscriptions at any time, because clients add jitter to it.
+        // Accept the first push after GetTelemetrySubscriptions at any time, because clients randomize its timing.
         let interval_ms = i64::from(self.subscription.interval_ms);
         let is_due =
             self.last_get > self.last_push || self.last_push.is_none_or(|last| now.ms_since(last) >= interval_ms);

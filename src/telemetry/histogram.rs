@@ -9,7 +9,7 @@ use crate::Counter;
 pub const QUANTILES: [(&str, f64); 6] =
     [("0.50", 0.5), ("0.75", 0.75), ("0.95", 0.95), ("0.98", 0.98), ("0.99", 0.99), ("0.999", 0.999)];
 
-/// Each power of two has this many buckets, so a quantile is at most 1/16 too high.
+/// The number of buckets between one power of two and the next. Quantiles are overestimated by at most 1/16.
 const BUCKETS_PER_POWER: u32 = 16;
 /// Durations of 2^27 microseconds (134 seconds) or more share one bucket.
 const MAX_POWER: u32 = 27;
@@ -30,7 +30,7 @@ pub struct Histogram {
 /// A snapshot of a histogram, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Summary {
-    /// The number of durations since the start.
+    /// The number of durations recorded since the node started.
     pub count: u64,
     /// Their sum.
     pub sum_ms: f64,
@@ -90,7 +90,8 @@ impl Histogram {
     }
 }
 
-/// Returns the bucket of a duration. Each value below 16 has its own bucket; from there on, each power of two has 16.
+/// Returns the bucket of a duration. Each value below 16 has its own bucket. For larger values, the range from one
+/// power of two to the next is split into 16 buckets.
 fn bucket(us: u64) -> usize {
     if us < u64::from(BUCKETS_PER_POWER) {
         return us as usize;

@@ -8,8 +8,8 @@
 pub struct Metric {
     /// The metric type.
     pub kind: Kind,
-    /// `DOMAIN:type=TYPE,name=NAME` for an MBean, `DOMAIN:type=TYPE[ATTRIBUTE]` for an attribute of one, or else the name
-    /// in Prometheus.
+    /// The declared name: an MBean (`DOMAIN:type=TYPE,name=NAME`), an MBean attribute (`DOMAIN:type=TYPE[ATTRIBUTE]`),
+    /// or a plain Prometheus name.
     pub source: &'static str,
     /// A human-readable description, including the unit.
     pub help: &'static str,
@@ -155,7 +155,7 @@ metrics! {
     Gauge REASSIGNING_PARTITIONS "kafka.server:type=ReplicaManager,name=ReassigningPartitions"
         "Partitions led by this broker whose replicas are being reassigned.";
     Gauge LATE_TRANSACTIONS "kafka.server:type=ReplicaManager,name=PartitionsWithLateTransactionsCount"
-        "Partitions with a transaction that is open for longer than transaction.max.timeout.ms.";
+        "Partitions with a transaction that has been open for longer than transaction.max.timeout.ms.";
     Counter ISR_SHRINKS "kafka.server:type=ReplicaManager,name=IsrShrinksPerSec" "Replicas that fell out of sync.";
     Counter ISR_EXPANDS "kafka.server:type=ReplicaManager,name=IsrExpandsPerSec" "Replicas that rejoined the ISR.";
 
@@ -192,7 +192,7 @@ metrics! {
     Gauge PREFERRED_REPLICA_IMBALANCE_COUNT "kafka.controller:type=KafkaController,name=PreferredReplicaImbalanceCount"
         "Partitions whose leader is not the preferred one. Reported by the active controller.";
     Counter UNCLEAN_LEADER_ELECTIONS "kafka.controller:type=ControllerStats,name=UncleanLeaderElectionsPerSec"
-        "Leaders that were elected although they may lack records.";
+        "Unclean leader elections: the new leader may be missing committed records.";
 
     Gauge RAFT_CURRENT_STATE "kafka.server:type=raft-metrics[current-state]"
         "1 for the current role of this node in the quorum: leader, follower or observer.";
@@ -228,7 +228,7 @@ metrics! {
     Summary REMOTE_TIME_MS "kafka.network:type=RequestMetrics,name=RemoteTimeMs"
         "Time that requests wait for other brokers or for records, in milliseconds.";
     Summary RESPONSE_QUEUE_TIME_MS "kafka.network:type=RequestMetrics,name=ResponseQueueTimeMs"
-        "Time that responses wait for earlier ones, in milliseconds.";
+        "Time that responses wait for earlier responses to be sent, in milliseconds.";
     Summary RESPONSE_SEND_TIME_MS "kafka.network:type=RequestMetrics,name=ResponseSendTimeMs"
         "Time that responses take to be sent, in milliseconds.";
     Summary TOTAL_TIME_MS "kafka.network:type=RequestMetrics,name=TotalTimeMs"
@@ -236,10 +236,9 @@ metrics! {
     Gauge CONNECTION_COUNT "kafka.server:type=socket-server-metrics[connection-count]"
         "Open connections, by listener.";
     Gauge REQUEST_HANDLER_IDLE "kafka.server:type=KafkaRequestHandlerPool,name=RequestHandlerAvgIdlePercent"
-        "Share of the time in which the threads that handle requests were idle, from 0 to 1.";
+        "Fraction of time that the request handler threads were idle, from 0 to 1.";
     Gauge NETWORK_PROCESSOR_IDLE "kafka.network:type=SocketServer,name=NetworkProcessorAvgIdlePercent"
-        "Share of the time in which the threads that serve connections were idle, from 0 to 1. These are the threads that \
-         handle requests.";
+        "Fraction of time that the network threads were idle, from 0 to 1. The same threads also handle requests.";
     Gauge BROKER_STATE "kafka.server:type=KafkaServer,name=BrokerState"
         "State of the broker: 3 running, 6 shutting down.";
     Counter DISK_READ_BYTES "kafka.server:type=KafkaServer,name=linux-disk-read-bytes"

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use model::{KafkaPrincipal, Timestamp, cut};
 use parking_lot::Mutex;
 
-/// The maximum number of clients tracked per topic. Beyond it, the least recently seen is evicted.
+/// The maximum number of clients tracked per topic. At the limit, a new client replaces the least recently seen one.
 const MAX_PRODUCERS: usize = 50;
 /// The maximum length of a stored client id or principal, in bytes.
 const MAX_TEXT: usize = 200;
@@ -62,7 +62,7 @@ pub struct Produced {
 }
 
 impl TopicProducers {
-    /// Counts the records that a request wrote to the topic. All times are readings of one monotonic clock.
+    /// Counts the records that a request wrote to the topic. `now` must always come from the same monotonic clock.
     pub fn record(&self, client: ProducerClient<'_>, produced: Produced, now: Timestamp) {
         let mut state = self.0.lock();
         state.advance(now);
@@ -129,8 +129,8 @@ impl TopicProducer {
             && self.principal.principal_type == cut(&client.principal.principal_type, MAX_TEXT)
     }
 
-    /// Returns what the client wrote recently, and the length of that period in milliseconds: 30 to 60 seconds, or less
-    /// for a new client.
+    /// Returns the amount that the client wrote in the current and the previous window, and the length of that period
+    /// in milliseconds. The period is 30 to 60 seconds long, or shorter for a new client.
     pub fn recent(&self, now: Timestamp) -> (Produced, i64) {
         let mut produced = self.before;
         produced.add(self.present);

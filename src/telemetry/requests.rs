@@ -41,7 +41,7 @@ impl RequestMetrics {
     /// The number of slots.
     pub const SLOTS: usize = 128;
 
-    /// Returns the times of a slot; `None` if there is no such slot. The histograms are allocated on first use.
+    /// Returns the latencies of a slot; `None` if there is no such slot. The histograms are allocated on first use.
     pub fn of(&self, slot: usize) -> Option<Arc<RequestTimes>> {
         Some(self.0.get(slot)?.get_or_init(Arc::default).clone())
     }

@@ -60,7 +60,7 @@ const ALERTS: &str = include_str!("../../docs/monitoring/alerts.yml");
 const DASHBOARD: &str = include_str!("../../docs/monitoring/dashboard.json");
 
 #[test]
-fn dashboards_and_alerts_of_strimzi_find_their_metrics() {
+fn strimzi_dashboards_and_alerts_use_existing_metrics() {
     let names: BTreeSet<String> = metrics::ALL.iter().map(|metric| metric.name(Naming::Strimzi)).collect();
     let missing: Vec<_> = STRIMZI.iter().filter(|name| !names.contains(**name)).collect();
     assert!(missing.is_empty(), "these metrics should exist: {missing:?}");

@@ -86,8 +86,8 @@ impl BrokerTopicMetrics {
         if let Some(metrics) = topics.present.get(topic) {
             return metrics.clone();
         }
-        // Clean up here too, because the metrics may never be scraped. A cleanup visits all topics, so do it only when
-        // their number reaches a power of two.
+        // Remove unused topics here as well as in `collect`, because the metrics may never be scraped. This visits all
+        // topics, so do it only when the topic count is a power of two.
         if topics.present.len().is_power_of_two() {
             topics.remove_unused();
         }

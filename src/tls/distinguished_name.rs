@@ -45,8 +45,8 @@ pub fn subject_alternative_names(certificate: &[u8]) -> BTreeSet<Vec<u8>> {
     names.into_iter().flatten().filter_map(|name| name.to_der().ok()).collect()
 }
 
-/// Returns the most specific common name (CN) of a DER certificate; `None` if the certificate has a DNS subject
-/// alternative name.
+/// Returns the most specific common name (CN) of a DER certificate, for host name verification. Returns `None` if the
+/// certificate has a DNS subject alternative name, which takes precedence over the CN.
 pub(crate) fn fallback_host_name(certificate: &[u8]) -> Option<String> {
     let certificate = Certificate::from_der(certificate).ok()?;
     let names = certificate.tbs_certificate().get_extension::<SubjectAltName>().ok()?;

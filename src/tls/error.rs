@@ -16,7 +16,7 @@ pub enum TlsError {
         /// The reason.
         error: io::Error,
     },
-    /// A key store is damaged, has an unknown format, or the password is wrong.
+    /// A key store or trust store is damaged or in an unknown format, or its password is wrong.
     #[error("{0}")]
     Store(String),
     /// The certificate, its key, or a trusted certificate cannot be used.

@@ -1,6 +1,6 @@
 //! Certificate rotation without a restart (`SslFactory.reconfigure`, KIP-226). Before a handshake, the TLS
-//! configuration is reloaded if a setting or a store file has changed. Apache Kafka needs an IncrementalAlterConfigs
-//! request in both cases.
+//! configuration is reloaded if a setting or a store file has changed. Apache Kafka, by contrast, reloads a changed
+//! file only after an IncrementalAlterConfigs request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -45,8 +45,8 @@ struct Version<T> {
     loaded: Loaded<T>,
     config: Arc<NodeConfig>,
     files: [Option<FileStamp>; 2],
-    /// True if a file could not be read. The cause, such as wrong permissions, can go away while the stamp stays the
-    /// same.
+    /// True if a file could not be read. The next check then retries even if the files look unchanged, because a fix
+    /// such as `chmod` need not change a [`FileStamp`].
     needs_retry: bool,
 }
 
@@ -79,15 +79,16 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         self.current.load().loaded.tls.clone()
     }
 
-    /// Checks that a reload with `proposed` would succeed, if it changes the listener's `ssl.*` settings.
+    /// Checks that a reload with `proposed` would succeed. Skips the check if the listener's `ssl.*` settings are
+    /// unchanged.
     pub(crate) fn validate(&self, proposed: &NodeConfig) -> Result<(), TlsError> {
         let settings = Settings { config: proposed, listener: &self.listener };
         if !settings.differ_from(&self.config.load_full()) {
             return Ok(());
         }
-        // Apply earlier changes first: there may have been no handshake since.
+        // Reloads normally wait for the next handshake, so an earlier change may still be pending. Apply it first.
         self.reload_if_changed();
-        // A listener without client certificates ignores its trust store, but connections to other nodes need it.
+        // Check the trust store even if the listener has `ssl.client.auth=none`: connections to other nodes use it too.
         stores::trusted(&settings)?;
         self.read_compatible(&settings, &self.current.load_full().loaded).map(drop)
     }
@@ -116,7 +117,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
                 }
                 loaded
             }
-            // The first attempt has already logged the failure.
+            // A retry has failed too. Do not log the failure again.
             Err(_) if is_unchanged && needs_retry => return,
             Err(error) => {
                 tracing::warn!(listener, %error, "the new TLS configuration is invalid; the previous one stays in effect");
@@ -173,7 +174,7 @@ mod tests {
         let shared: SharedConfig = Arc::new(ArcSwap::new(new_config()));
         let reloading = Reloading::<i64>::new(&shared, "TLS", read).unwrap();
         shared.store(new_config());
-        // The first reload fails, the second succeeds, and the third has nothing to read.
+        // The first reload fails, the second succeeds, and the third is skipped because nothing has changed.
         for expected in [0, 2, 2] {
             reloading.next_check.store(i64::MIN, Relaxed);
             assert_eq!(*reloading.current().await, expected);

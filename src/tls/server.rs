@@ -24,11 +24,12 @@ impl ServerTls {
         Reloading::new(config, listener, read).map(Self)
     }
 
-    /// Validates a dynamic configuration change without applying it (`SslFactory.validateReconfiguration`). Blocks on
-    /// the disk if an `ssl.*` setting of the listener changes.
+    /// Validates a dynamic configuration change without applying it (`SslFactory.validateReconfiguration`). Does
+    /// blocking disk I/O if an `ssl.*` setting of the listener changes.
     ///
     /// # Errors
-    /// As for [`Self::new`], or the new certificate lacks the names of the one in use.
+    /// The same as for [`Self::new`]. Also fails if the new certificate changes the subject or drops a subject
+    /// alternative name, unless the settings allow that.
     pub fn validate(&self, proposed: &NodeConfig) -> Result<(), TlsError> {
         self.0.validate(proposed)
     }

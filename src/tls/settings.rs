@@ -72,7 +72,7 @@ impl Settings<'_> {
 }
 
 /// Returns the crypto provider with all cipher suites.
-#[allow(deprecated, reason = "`ring` is deprecated for lacking post-quantum algorithms, as Java's TLS does")]
+#[allow(deprecated, reason = "`ring` is deprecated for lacking post-quantum algorithms, but Java's TLS lacks them too")]
 pub(crate) fn cryptography() -> CryptoProvider {
     ring::default_provider()
 }

@@ -13,7 +13,7 @@ const READ: usize = 32 << 10;
 /// The maximum number of bytes encrypted at once, so that one connection does not block a runtime thread for long.
 const MAX_WRITE: usize = 256 << 10;
 
-/// The alert `certificate_required` as an unencrypted record of TLS 1.2.
+/// The `certificate_required` alert, as an unencrypted TLS 1.2 record.
 const CERTIFICATE_REQUIRED: [u8; 7] = [21, 3, 3, 0, 2, 2, 116];
 /// The alert `bad_certificate`.
 const BAD_CERTIFICATE: [u8; 7] = [21, 3, 3, 0, 2, 2, 42];
@@ -37,7 +37,8 @@ pub struct ReadHalf {
     received: BytesMut,
     /// Number of decrypted bytes that are not read yet.
     decrypted: usize,
-    /// True once the peer has sent `close_notify`. It may keep the connection open while it waits for ours.
+    /// True once the peer has sent `close_notify`. The TCP connection may still be open, because the peer may be
+    /// waiting for this node's `close_notify`.
     has_ended: bool,
     session: Arc<TlsSession>,
 }
@@ -92,8 +93,8 @@ impl TlsSession {
         self.send_bytes(&self.take_encrypted()?).await
     }
 
-    /// Sends the alert for a failed handshake. For a missing certificate, rustls uses `certificate_required`, which
-    /// exists only in TLS 1.3; TLS 1.2 clients get `bad_certificate` instead, as they would from a Java server.
+    /// Sends the alert for a failed handshake. rustls reports a missing client certificate as `certificate_required`,
+    /// which exists only in TLS 1.3. On TLS 1.2, this method sends `bad_certificate` instead, as a Java server does.
     async fn send_alert(&self) -> io::Result<()> {
         let mut alert = self.take_encrypted()?;
         if alert == CERTIFICATE_REQUIRED {
@@ -135,8 +136,8 @@ impl ReadHalf {
     /// Waits for bytes and reads as many as fit into the buffer's free space. Returns 0 at end of stream. Cancel-safe.
     pub async fn read(&mut self, buffer: &mut (impl BufMut + Send)) -> io::Result<usize> {
         while self.decrypted == 0 {
-            // Let other tasks run. Nothing below yields while bytes keep arriving, and a peer can send any number of
-            // records that hold no data.
+            // Let other tasks run. Otherwise a peer that keeps sending TLS records without application data could stop
+            // this loop from ever yielding.
             host::task::consume_budget().await;
             if self.has_ended || self.received.is_empty() && self.receive().await? == 0 {
                 return Ok(0);
@@ -144,8 +145,9 @@ impl ReadHalf {
             self.decrypt()?;
             if self.decrypted == 0 && self.session.tls.lock().wants_write() && self.session.sending.try_lock().is_ok() {
                 // A read occasionally requires a write, such as the alert that rejects a renegotiation. Send it from a
-                // separate task, so that cancelling this call cannot leave a TLS record half sent. If a write is in
-                // progress, leave it to the next write: tasks would pile up for as long as the peer does not read.
+                // separate task, so that cancelling this call cannot leave a TLS record half sent. No task is spawned
+                // while a write is in progress, because tasks would pile up if the peer stopped reading. In that case,
+                // the next write sends the alert.
                 let session = self.session.clone();
                 host::task::spawn(async move { _ = session.send().await });
             }
@@ -202,8 +204,8 @@ impl ReadHalf {
 }
 
 impl WriteHalf {
-    /// Writes some of the bytes and returns how many, once they have reached the socket. Not cancel-safe: close the
-    /// connection after a cancelled call.
+    /// Encrypts some of the bytes and writes them to the socket. Returns the number of plaintext bytes written. Not
+    /// cancel-safe: close the connection after a cancelled call.
     pub async fn write_vectored(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let _sending = self.0.sending.lock().await;
         let written = {

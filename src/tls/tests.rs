@@ -204,7 +204,7 @@ async fn a_changed_certificate_is_used_without_a_restart() {
 }
 
 #[tokio::test]
-async fn a_version_1_certificate_is_presented_but_not_accepted() {
+async fn a_node_can_present_an_x509_v1_certificate_but_rejects_one_from_a_peer() {
     let old = config(&[("ssl.keystore.type", "PEM"), ("ssl.keystore.location", "version1.pem"), TRUST[0], TRUST[1]]);
     let (server, client) = (ServerTls::new(&old, "TLS").unwrap(), ClientTls::new(&old, "TLS").unwrap());
     let error = connect(&server, &client, "localhost").await.1.unwrap_err().to_string();

@@ -1,5 +1,5 @@
-//! Certificate verification. Like Java, accepts a certificate that is itself in the trust store even if it is marked as
-//! a CA, as certificates from `openssl req -x509` are.
+//! Certificate verification. As in Java, a peer's certificate is accepted if it is in the trust store, even if it is
+//! marked as a CA. Self-signed certificates from `openssl req -x509` are marked that way.
 
 use std::sync::Arc;
 
@@ -66,8 +66,8 @@ fn version_1_error() -> Error {
 }
 
 impl<V: ?Sized> Verifier<V> {
-    /// Returns true if the certificate has no DNS names, its common name matches the host name, and no CA has name
-    /// constraints (compare Java's `HostnameChecker`).
+    /// Returns true if the certificate's common name matches the host name (compare Java's `HostnameChecker`). The
+    /// common name counts only if the certificate has no DNS subject alternative names and no CA has name constraints.
     fn matches_common_name(
         &self,
         certificate: &CertificateDer<'_>,

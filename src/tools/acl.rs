@@ -60,7 +60,7 @@ pub struct AclList {
     acls: Vec<ListedAcl>,
 }
 
-/// An ACL, with Kafka's names.
+/// An ACL. Types and operations are spelled as in Kafka.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ListedAcl {
     /// The type of the resource, such as `TOPIC`.

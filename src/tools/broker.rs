@@ -24,7 +24,7 @@ pub enum Command {
         /// The ids of the brokers.
         #[arg(required = true, value_name = "ID")]
         brokers: Vec<i32>,
-        /// Also cordons their log directories, so that they get no replicas of new topics.
+        /// Also cordons the brokers' log directories, so that no new replicas are placed there.
         #[arg(long)]
         cordon: bool,
         #[command(flatten)]
@@ -67,7 +67,8 @@ pub struct ListedBroker {
 }
 
 impl ListedBroker {
-    /// Summarizes a broker. `partitions` are those of the whole cluster; `dirs` is the result of [`log_dirs`], if any.
+    /// Summarizes a broker. `partitions` lists all partitions in the cluster. `dirs` is the broker's DescribeLogDirs
+    /// response, if there is one.
     pub(crate) fn new(
         broker: &DescribeClusterBroker,
         partitions: &[state::PartitionState],

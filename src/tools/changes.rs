@@ -9,7 +9,7 @@ use crate::report::Report;
 /// The outcome of a command for each resource that it changes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct Changes {
-    /// True if nothing was changed, because of `--dry-run`.
+    /// True if `--dry-run` was given, so nothing was changed.
     is_dry_run: bool,
     changes: Vec<Change>,
 }

@@ -20,7 +20,7 @@ use leader_cache::LeaderCache;
 
 /// Timeout for connecting, and for each response. Longer than `TIMEOUT_MS`, so that the broker times out first.
 const TIMEOUT: Duration = Duration::from_secs(35);
-/// The time for which an unreachable leader is retried after [`Cluster::shorten_leader_timeout`].
+/// The value that [`Cluster::shorten_leader_timeout`] sets `leader_timeout` to.
 const SHORT_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout sent in admin requests, in milliseconds.
 pub const TIMEOUT_MS: i32 = 30_000;
@@ -39,9 +39,9 @@ pub struct Cluster {
     connections: BTreeMap<i32, Connection>,
     /// The cached partition leaders, updated by [`Cluster::metadata`].
     pub(crate) leaders: LeaderCache,
-    /// The time for which an unreachable leader or coordinator is retried, in the hope that it returns or is replaced.
+    /// The retry timeout for requests to an unreachable leader or coordinator.
     pub(crate) leader_timeout: Duration,
-    /// The leaders that were unreachable for all of `leader_timeout`. Requests to them are sent once, without retries.
+    /// The leaders that stayed unreachable until `leader_timeout` expired. Later requests to them are not retried.
     pub(crate) dead_leaders: BTreeSet<i32>,
 }
 
@@ -82,8 +82,8 @@ impl Cluster {
         })
     }
 
-    /// Makes requests give up on an unreachable leader sooner. Use it when a prompt result with gaps is more useful
-    /// than waiting for a leader election.
+    /// Makes requests give up on an unreachable leader sooner. Use it when returning a partial result is better than
+    /// waiting for a leader election.
     pub fn shorten_leader_timeout(&mut self) {
         self.leader_timeout = SHORT_LEADER_TIMEOUT;
     }
@@ -96,8 +96,8 @@ impl Cluster {
     pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
         match call(&mut self.bootstrap, request).await {
             Err(error @ ToolError::Connection(_)) => {
-                // Reconnect after a timeout too: on the old connection, later requests would queue behind the
-                // unanswered one. Retry the request only if the connection broke.
+                // The connection broke or the request timed out. Reconnect in both cases, so that later requests do not
+                // queue behind an unanswered one. Resend the request only if the connection broke.
                 let is_broken = self.bootstrap.is_broken();
                 let brokers = self.brokers.values().map(|(host, port)| format!("{host}:{port}"));
                 let addresses: Vec<String> = self.addresses.iter().cloned().chain(brokers).collect();
@@ -111,7 +111,7 @@ impl Cluster {
     /// Sends a request to a broker. If the cached connection is broken, reconnects and retries once.
     ///
     /// # Errors
-    /// The cluster has no such broker, or as for [`Cluster::call`].
+    /// The cluster has no such broker, or the request fails for a reason listed in [`Cluster::call`].
     pub async fn call_broker<R: ClientRequest>(&mut self, id: i32, request: &R) -> Result<R::Response, ToolError> {
         let mut response = None;
         if let Some(mut connection) = self.connections.remove(&id) {

@@ -17,7 +17,7 @@ use crate::report::Report;
 /// The commands of `ottla cluster`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Lists the problems of the cluster, each with what to do about it. The exit code is 1 if there are any.
+    /// Lists problems in the cluster and suggests a fix for each. Exits with code 1 if it finds a problem.
     Health(health::HealthArgs),
     /// Describes the metadata quorum: the active controller, the voters, and the replication lag of each node.
     Quorum,

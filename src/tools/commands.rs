@@ -28,11 +28,11 @@ enum Command {
     Acl(acl::Command),
 }
 
-/// Runs a command, such as `group seek billing --to-earliest`, with the permissions of the connection. The command runs
-/// to completion even if the caller stops waiting.
+/// Runs a command, such as `group seek billing --to-earliest`, with the credentials of `cluster`. The command runs to
+/// completion even if the caller stops waiting.
 ///
-/// Some options read local files, so user input must never be parsed as an option: pass it as `--option=TEXT`, or after
-/// `--`.
+/// Some options read local files, so a user must not be able to inject options. Pass user input only as the value in
+/// `--option=TEXT`, or after `--`.
 ///
 /// # Errors
 /// The arguments are invalid, or the command fails as a whole. Per-resource failures are in the report.

@@ -62,7 +62,8 @@ pub fn groups() -> ArgValueCandidates {
     ArgValueCandidates::new(|| names(group::names))
 }
 
-/// Lists names from the cluster given on the command line; none if the cluster does not respond.
+/// Returns the names that `list` fetches as completion candidates, or no candidates if that fails. Takes the connection
+/// options from the command line being completed.
 fn names(list: impl AsyncFnOnce(&mut Cluster) -> Result<Vec<String>, ToolError>) -> Vec<CompletionCandidate> {
     let words: Vec<String> = std::env::args().collect();
     let options = Options {

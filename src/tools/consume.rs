@@ -31,18 +31,19 @@ pub struct ConsumeArgs {
     /// Topics, or some of their partitions.
     #[arg(required = true, value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     partitions: Vec<TopicPartitions>,
-    /// Reads as a member of this group: gets a share of the partitions, continues at the committed offsets, and commits.
-    /// `--from` applies to partitions without a committed offset.
+    /// Joins this consumer group, reads the assigned partitions from their committed offsets, and commits its progress.
+    /// `--from` applies only to partitions without a committed offset.
     #[arg(long, short, value_name = "GROUP", conflicts_with = "until", add = completion::groups())]
     group: Option<String>,
-    /// The start position in each partition: earliest, latest, an offset, -10 for the last ten, @2026-01-31T12:00:00
-    /// for a time, or @2h for two hours ago.
+    /// The start position in each partition: earliest, latest, an offset, -10 for ten offsets before the end,
+    /// @2026-01-31T12:00:00 for a time, or @2h for two hours ago.
     #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true)]
     from: Position,
     /// The same as `--from earliest`.
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
-    /// Stops at this position, given as for `--from`; `latest` is the current end. By default, waits for more records.
+    /// Stops at this position, which has the same syntax as `--from`. `latest` means the end of the partition when the
+    /// command starts. Without this option, the command keeps waiting for new records.
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     until: Option<Position>,
     /// Exits after this many records.
@@ -76,7 +77,7 @@ impl Run for ConsumeArgs {
         let mut left = self.max_messages.unwrap_or(u64::MAX);
         if let Some(group) = self.group {
             let topics = leaders::whole_topics(&self.partitions).ok_or_else(|| {
-                ToolError::Usage("with --group the coordinator assigns the partitions: name only topics".to_owned())
+                ToolError::Usage("partitions cannot be specified with --group: give only topic names".to_owned())
             })?;
             let member = Member::join(Cluster::connect(options).await?, Membership::new(&group, topics));
             let fetcher = Fetcher::new(cluster, BTreeMap::new(), None, is_read_committed);

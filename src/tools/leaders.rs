@@ -14,9 +14,9 @@ use crate::cluster::{Cluster, RETRY_INTERVAL, deadline};
 use crate::error::{self, ToolError};
 use crate::protocol::topic_name;
 
-/// The timestamp that stands for the end of a partition: its high watermark, or its last stable offset.
+/// The ListOffsets timestamp that requests the high watermark, or the last stable offset with `read_committed`.
 pub const LATEST: i64 = -1;
-/// The timestamp that stands for the first offset of a partition.
+/// The ListOffsets timestamp that requests the log start offset.
 pub const EARLIEST: i64 = -2;
 
 /// All or some partitions of a topic, as an argument: `TOPIC` or `TOPIC:0,2`.
@@ -170,7 +170,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
                     }
                     Some((code, result)) => done.push((partition, error::check(code, None).map(|()| result))),
                     None => {
-                        let error = ToolError::Connection(format!("the response of broker {leader} lacks {partition}"));
+                        let error = ToolError::Connection(format!("broker {leader} sent no result for {partition}"));
                         done.push((partition, Err(error)));
                     }
                 }

@@ -1,8 +1,8 @@
 //! The command-line tools of `ottla`. They replace Kafka's scripts, and work with any Kafka cluster.
 //!
-//! Each subject, such as topics, has one module: its arguments, and one function per command. The function calls brokers
-//! through a [`cluster::Cluster`], and returns a [`report::Report`]. [`Tool::run`] prints the report: text for people, or
-//! one JSON object with `--json`, errors included. Exit codes: 0 success, 1 failure, 2 invalid arguments.
+//! Each tool, such as `ottla topic`, has a module with its arguments and one function per command. The function calls
+//! brokers through a [`cluster::Cluster`], and returns a [`report::Report`]. [`Tool::run`] prints the report or error
+//! as text, or as one JSON object with `--json`. Exit codes: 0 success, 1 failure, 2 invalid arguments.
 //!
 //! [`queries`] exposes the data behind the commands, for other front ends such as the console.
 
@@ -58,7 +58,7 @@ pub enum Tool {
     Produce(Single<produce::ProduceArgs>),
     /// Prints the records of topics.
     Consume(Single<consume::ConsumeArgs>),
-    /// Prints the script that completes commands, options, and the names of topics and groups in a shell.
+    /// Prints a shell completion script for commands, options, topic names and group names.
     Completion(completion::CompletionArgs),
     /// Lists and describes transactions, and ends those that hang.
     Txn(WithOptions<txn::Command>),
@@ -80,7 +80,7 @@ pub enum Tool {
     Token(WithOptions<token::Command>),
     /// Dumps and verifies log files, without a broker.
     Log(Local<log::LogArgs>),
-    /// Finds unknown, invalid, deprecated and ineffective settings in a `server.properties`.
+    /// Finds settings in a `server.properties` that are unknown, invalid or deprecated, or have no effect.
     CheckConfig(Local<check_config::CheckConfigArgs>),
 }
 

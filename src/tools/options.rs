@@ -29,14 +29,14 @@ pub struct Options {
 }
 
 /// A command, or a group of subcommands such as `ottla topic`.
-#[allow(async_fn_in_trait, reason = "only this crate calls it")]
+#[allow(async_fn_in_trait, reason = "the trait is internal, so its futures need no declared `Send` bound")]
 pub trait Run {
     /// Runs the command and returns its output.
     async fn run(self, options: &Options) -> Result<Report, ToolError>;
 }
 
 /// A command that needs only a connection to a cluster. Callers such as the console can supply the connection.
-#[allow(async_fn_in_trait, reason = "only this crate calls it")]
+#[allow(async_fn_in_trait, reason = "the trait is internal, so its futures need no declared `Send` bound")]
 pub trait ClusterCommand {
     /// Runs the command and returns its output.
     async fn run_on(self, cluster: &mut Cluster) -> Result<Report, ToolError>;

@@ -31,7 +31,7 @@ pub enum Command {
     List(ListArgs),
     /// Moves replicas to other brokers or log directories, or changes the replication factor.
     Move(reassign::MoveArgs),
-    /// Elects preferred leaders. With --unclean, any replica may be elected.
+    /// Elects preferred leaders. With --unclean, elects any available replica for partitions without a leader.
     Elect(elect::ElectArgs),
 }
 

@@ -40,19 +40,19 @@ pub struct ProduceArgs {
     /// Text between key and value, such as `\t`. Without it, records have no key.
     #[arg(long, short, value_name = "TEXT", value_parser = unescape)]
     key_separator: Option<Bytes>,
-    /// Text that ends the headers (`NAME:VALUE,...`) at the start of each line. Without it, lines have no headers.
+    /// Text between the leading headers (`NAME:VALUE,...`) and the rest of a line. Without it, no headers are parsed.
     #[arg(long, value_name = "TEXT", value_parser = unescape)]
     headers_separator: Option<Bytes>,
     /// A header for all records; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = options::key_value)]
     header: Vec<(String, String)>,
-    /// Keys and values with this text are null. A record with a key and a null value is a tombstone.
+    /// A key or value equal to this text is sent as null. A record with a key and a null value is a tombstone.
     #[arg(long, value_name = "TEXT")]
     null_marker: Option<String>,
     /// The compression codec: none, gzip, snappy, lz4 or zstd.
     #[arg(long, short = 'z', default_value = "none", value_parser = compression)]
     compression: Compression,
-    /// The replicas that must have a record before it counts as written: `all` in-sync ones, or `1`, the leader.
+    /// The producer's `acks` setting: `all` waits for all in-sync replicas, `1` only for the leader.
     #[arg(long, default_value = "all", value_parser = acks, allow_negative_numbers = true)]
     acks: i16,
     /// The partition for all records. By default records are partitioned by key, as in Kafka's Java client.
@@ -110,6 +110,6 @@ fn acks(text: &str) -> Result<i16, String> {
     match text {
         "all" | "-1" => Ok(-1),
         "1" => Ok(1),
-        _ => Err("it must be all or 1: without acknowledgements, lost records would go unnoticed".to_owned()),
+        _ => Err("it must be all or 1; acks=0 is not supported, because lost records would go unnoticed".to_owned()),
     }
 }

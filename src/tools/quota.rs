@@ -16,7 +16,7 @@ use crate::report::{Report, Table};
 /// The commands of `ottla quota`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Lists quotas: all, or those of a user, client id or address.
+    /// Lists quotas: all, or those of a user, client id or IP address.
     List {
         #[command(flatten)]
         entity: EntityArgs,
@@ -25,19 +25,19 @@ pub enum Command {
     Set {
         #[command(flatten)]
         entity: EntityArgs,
-        /// producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate, or
-        /// connection_creation_rate for an address.
+        /// The quotas. Users and client ids accept producer_byte_rate, consumer_byte_rate, request_percentage and
+        /// controller_mutation_rate. IP addresses accept connection_creation_rate.
         #[arg(value_name = "KEY=VALUE", value_parser = options::key_value, required = true)]
         quotas: Vec<(String, String)>,
         /// Only checks whether the quotas could be set.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Removes quotas. If no key is given, removes every quota of the user, client id or address.
+    /// Removes quotas. If no key is given, removes every quota of the user, client id or IP address.
     Remove {
         #[command(flatten)]
         entity: EntityArgs,
-        /// The keys.
+        /// The quotas to remove, such as producer_byte_rate.
         #[arg(value_name = "KEY")]
         keys: Vec<String>,
         /// Only checks whether the quotas could be removed.
@@ -61,10 +61,10 @@ pub struct EntityArgs {
     /// All client ids without a quota of their own.
     #[arg(long, conflicts_with = "client")]
     client_defaults: bool,
-    /// An address.
+    /// An IP address.
     #[arg(long, conflicts_with_all = ["user", "user_defaults", "client", "client_defaults"])]
     ip: Option<String>,
-    /// All addresses without a quota of their own.
+    /// All IP addresses without a quota of their own.
     #[arg(long, conflicts_with_all = ["ip", "user", "user_defaults", "client", "client_defaults"])]
     ip_defaults: bool,
 }
@@ -141,7 +141,8 @@ async fn list(cluster: &mut Cluster, entity: &EntityArgs) -> Result<Report, Tool
     Ok(Report::new(table.to_string(), &QuotaList { quotas }))
 }
 
-/// Returns the quotas of this entity and, unless `is_strict`, those of more specific entities.
+/// Returns the quotas of `entity`. Unless `is_strict`, a user or client id also matches the (user, client id) pairs
+/// that contain it.
 async fn read(cluster: &mut Cluster, entity: &EntityArgs, is_strict: bool) -> Result<Vec<ListedQuota>, ToolError> {
     let component = |(kind, name): (&str, Option<&str>)| {
         // Use match type 0 (exact name) if there is a name, and 1 (default entity) otherwise.
@@ -179,7 +180,7 @@ async fn alter(
 ) -> Result<Report, ToolError> {
     let parts = entity.parts();
     if parts.is_empty() {
-        return Err(ToolError::Usage("name a user, client id or address, or their defaults".to_owned()));
+        return Err(ToolError::Usage("specify --user, --client, --ip, or one of the --*-defaults options".to_owned()));
     }
     let part = |(kind, name): &(&str, Option<&str>)| {
         EntityData::default().with_entity_type(string(kind)).with_entity_name(name.map(string))

@@ -27,7 +27,7 @@ impl Report {
         Self { text: String::new(), json: Value::Null, has_failures: false }
     }
 
-    /// Marks the command as fully or partly failed if `has_failures` is true, which makes the exit code 1.
+    /// Records whether any part of the command failed. If so, the exit code is 1.
     pub fn failed_if(mut self, has_failures: bool) -> Self {
         self.has_failures = has_failures;
         self
@@ -58,7 +58,7 @@ impl Report {
     }
 }
 
-/// Prints a JSON object to stdout, in one line.
+/// Prints a JSON object to stdout, on one line.
 pub fn print_json(value: &impl Serialize) {
     print(&serde_json::to_string(value).unwrap_or_default());
 }

@@ -25,7 +25,7 @@ struct Document {
     /// The schema of each command's output on full or partial success. `consume` and `log dump` print one object per
     /// line.
     commands: BTreeMap<&'static str, Schema>,
-    /// The output of every command that fails.
+    /// The schema of the error output, which is the same for all commands.
     error: Schema,
     #[serde(rename = "$defs")]
     definitions: BTreeMap<String, serde_json::Value>,

@@ -114,7 +114,7 @@ async fn a_cluster_is_described_while_its_quorum_is_down() {
     assert!(queries::run(mock(&[-1], respond).await, &reassigning).await.is_err());
 }
 
-/// Responds like a cluster without a quorum, in which broker 2 is down but cannot be fenced.
+/// Responds like a cluster with no active controller. Broker 2 is down, but there is no controller to fence it.
 fn with_dead_broker(key: ApiKey, version: i16) -> Vec<u8> {
     let code = ErrorCode::RequestTimedOut.code();
     let broker = DescribeClusterBroker::default().with_broker_id(BrokerId(2));
@@ -171,7 +171,7 @@ async fn a_deleted_topic_has_no_hanging_transactions() {
 }
 
 #[tokio::test]
-async fn the_size_of_a_broker_is_unknown_if_access_is_denied() {
+async fn the_log_size_of_a_broker_is_unknown_if_access_is_denied() {
     let respond: Respond = |key, version| {
         let code = ErrorCode::ClusterAuthorizationFailed.code();
         let brokers = vec![DescribeClusterBroker::default().with_broker_id(BrokerId(1))];

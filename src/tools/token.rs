@@ -29,7 +29,7 @@ pub enum Command {
         /// A principal that may renew the token, besides the owner; may be repeated.
         #[arg(long, value_name = "PRINCIPAL", value_parser = principal)]
         renewer_principal: Vec<KafkaPrincipal>,
-        /// The time until the token can no longer be renewed, in milliseconds; -1 uses the broker's maximum.
+        /// The maximum lifetime of the token, including renewals, in milliseconds; -1 uses the broker's maximum.
         #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
         max_life_time_period: i64,
     },
@@ -118,7 +118,7 @@ struct ListedToken {
     renewers: Vec<String>,
     issued_at: i64,
     expires_at: i64,
-    /// The time until which it can be renewed.
+    /// The end of the token's maximum lifetime. Renewals cannot extend it.
     max_expires_at: i64,
 }
 

@@ -20,7 +20,7 @@ use crate::report::{Report, Table};
 /// The commands of `ottla topic`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Lists topics with their partitions and replicas.
+    /// Lists topics with their partition counts and replication factors.
     List(ListArgs),
     /// Shows the partitions of topics, and the configurations that are not Kafka's defaults.
     Describe(describe::DescribeArgs),

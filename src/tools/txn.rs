@@ -16,11 +16,11 @@ use crate::report::Report;
 pub enum Command {
     /// Lists transactional ids with the state of their last transaction.
     List(list::ListArgs),
-    /// Shows the transactions of transactional ids, with their partitions.
+    /// Shows the latest transaction of each given transactional id, including its partitions.
     Describe(list::DescribeArgs),
-    /// Lists the producers that are active on partitions, with the start of their open transaction.
+    /// Lists the active producers of partitions, and the start offset of each open transaction.
     Producers(producers::ProducersArgs),
-    /// Lists the open transactions that consumers with `read_committed` wait for.
+    /// Lists the open transactions that block `read_committed` consumers.
     Blocking(blocking::BlockingArgs),
     /// Finds transactions that no coordinator will end. Consumers with `read_committed` wait for them forever.
     Hanging(hanging::HangingArgs),

@@ -28,7 +28,7 @@ pub enum Command {
         #[arg(value_name = "USER")]
         users: Vec<String>,
     },
-    /// Adds a user, or changes the password. Asks for the password, or reads it from the first line of a pipe.
+    /// Adds a user or changes a user's password. Prompts for the password, or reads it from stdin if piped.
     Set(SetArgs),
     /// Deletes users.
     Delete {
@@ -53,7 +53,7 @@ pub struct SetArgs {
     #[arg(long, default_value_t = MIN_ITERATIONS,
         value_parser = clap::value_parser!(i32).range(i64::from(MIN_ITERATIONS)..=i64::from(MAX_ITERATIONS)))]
     iterations: i32,
-    /// The password, instead of reading it from stdin. Other users of the machine may see it in the process list.
+    /// Uses this password instead of reading one from stdin. Other local users may see it in the process list.
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     password: Option<String>,
 }

@@ -58,7 +58,7 @@ impl Transactions {
     }
 }
 
-/// Returns true if the transaction cannot end without a new producer id for the next one.
+/// Returns true if ending the transaction requires a new producer id, because the current id's epochs are exhausted.
 pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersion) -> bool {
     version == TransactionVersion::V2 && transaction.producer.is_exhausted()
 }
@@ -66,11 +66,12 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
 /// Validates a request under transaction version 2, which bumps the epoch with each transaction. A client that retries
 /// after a lost response sends the previous epoch.
 ///
-/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. Its producer is not checked, because
-/// the request may already be ending the next, empty transaction, with a producer id that becomes valid only once the
-/// markers are written.
+/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. This check precedes the producer id
+/// check. After epoch exhaustion, the client may already be aborting its next transaction with the new producer id,
+/// which becomes valid only once the markers are written.
 ///
-/// If no transaction is open, the result depends on the state and on the request:
+/// If no transaction is open, the result is as follows ("fenced" is PRODUCER_FENCED, "invalid" is INVALID_TXN_STATE,
+/// "ends" is [`End::Now`], and "repeated" is [`End::Repeated`]):
 ///
 /// | state | abort, previous epoch | abort | commit, previous epoch | commit |
 /// |---|---|---|---|---|

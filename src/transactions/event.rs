@@ -121,7 +121,7 @@ pub enum Response {
     List(State),
 }
 
-/// Work that the caller carries out once the records produced by the same event are replicated.
+/// Work that results from an event. The caller carries it out once that event's records are replicated.
 #[derive(Clone, Debug)]
 pub enum Effect {
     /// Send a response.

@@ -70,8 +70,8 @@ impl Transactions {
         Some(Ok(producer))
     }
 
-    /// Aborts an open transaction with the next epoch, so that its producer is fenced. Returns false if that needs a new
-    /// producer id but none is available.
+    /// Aborts an open transaction and bumps the epoch to fence its producer. Returns false if a new producer id is
+    /// needed but none is available.
     pub(crate) fn fence(&mut self, id: &TransactionalId, transaction: &Arc<Transaction>, out: &mut Decision) -> bool {
         let version = self.settings.version;
         let next = if crate::end::needs_new_id(transaction, version) {

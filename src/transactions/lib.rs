@@ -14,11 +14,11 @@
 //! 6. Send [`Event::Expire`] periodically.
 //!
 //! [`TransactionState`] shows the states of a transaction and their transitions. A transaction is certain to commit
-//! once its `PrepareCommit` record is below the high watermark: from then on every partition gets its marker, despite
-//! any failure.
+//! once its `PrepareCommit` record is below the high watermark. Every partition then gets a commit marker eventually,
+//! even if the coordinator fails.
 //!
-//! Architecture invariant: an event changes each transactional id at most once, because the event's records change the
-//! [`State`] only after the event.
+//! Architecture invariant: an event changes each transactional id at most once. Records are applied to the [`State`]
+//! only after the event has been handled, so a second change would be based on stale state.
 
 mod end;
 mod event;
@@ -92,7 +92,7 @@ impl State {
 
 /// The coordinator of one partition of `__transaction_state` (`TransactionCoordinator`, `TransactionStateManager`).
 ///
-/// Its fields are soft state: they are lost with the leadership and rebuilt at [`Event::Loaded`].
+/// Its fields exist only in memory. When partition leadership moves, the new leader rebuilds them on [`Event::Loaded`].
 pub struct Transactions {
     settings: Settings,
     timers: Timers,
@@ -101,7 +101,7 @@ pub struct Transactions {
     producer_ids: Range<i64>,
     /// Requests that wait for [`Event::ProducerIds`].
     waiting: Vec<(Token, Request)>,
-    /// When [`Effect::AllocateProducerIds`] may be requested again.
+    /// The earliest time at which to emit another [`Effect::AllocateProducerIds`].
     next_allocation: Timestamp,
 }
 
@@ -191,8 +191,8 @@ impl Machine for Transactions {
             Event::Expire => self.expire(state, &mut out),
         }
         let Decision { records, effects, .. } = out;
-        // A rejected append drops all effects of the event. If some of its records were written nevertheless, a
-        // transaction could be left prepared, with no attempt to write its markers.
+        // Append atomically if the event writes markers. A partly rejected append would drop all effects, and could
+        // leave a transaction in a prepared state with nothing to trigger its markers.
         let atomic = effects.iter().any(|effect| matches!(effect, Effect::WriteMarkers(_)));
         Outcome { records, effects, atomic, scope }
     }
@@ -220,9 +220,9 @@ impl Machine for Transactions {
         matches!(event, Event::Request { request: Request::Describe(_) | Request::List, .. })
     }
 
-    /// Responses wait until an earlier coordinator's records for the same transactional id are below the high
-    /// watermark. This way, a partition that was confirmed as part of a transaction gets its marker even after another
-    /// failover.
+    /// Scopes a record to its transactional id. After a failover, responses for that id wait until its loaded records
+    /// are below the high watermark. Otherwise a second failover could lose an acknowledged AddPartitionsToTxn, and the
+    /// added partition would never get a marker.
     fn record_scope(record: &Record) -> Scope {
         scope_of(&record.id)
     }
@@ -266,8 +266,8 @@ impl Transactions {
         }
     }
 
-    /// Handles the requests that waited for producer ids. If no ids were allocated, clients get the same retriable
-    /// error as during a coordinator load (`RPCProducerIdManager`).
+    /// Handles the requests that waited for producer ids. If no ids were allocated, clients get
+    /// COORDINATOR_LOAD_IN_PROGRESS and retry, as with Kafka's `RPCProducerIdManager`.
     fn on_producer_ids(&mut self, state: &State, ids: Range<i64>, out: &mut Decision) {
         self.next_allocation = Timestamp::NONE;
         let has_ids = !ids.is_empty();
@@ -276,7 +276,8 @@ impl Transactions {
         }
         let mut seen = BTreeSet::new();
         for (to, request) in std::mem::take(&mut self.waiting) {
-            // An event may change a transactional id only once, so handle its first request and fail the others.
+            // An event may change a transactional id only once, so handle the first request for each id and fail the
+            // others.
             let is_first = request.id().is_none_or(|id| seen.insert(id.clone()));
             let error = match (has_ids, is_first) {
                 (true, true) => {

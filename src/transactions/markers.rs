@@ -39,8 +39,8 @@ impl Transactions {
             partitions: missing.clone(),
             version: transaction.version,
         }));
-        // Wait for the results, however long they take. Before transaction version 2, consecutive transactions share a
-        // producer epoch, so the slower of two concurrent attempts could end the producer's next transaction.
+        // Cancel the timer, so that no retry starts while this attempt is in flight. A late duplicate marker could end
+        // the producer's next transaction, which has the same epoch under transaction versions 0 and 1.
         self.timers.cancel(id);
     }
 

@@ -1,5 +1,5 @@
-//! Tests of the record format against Kafka's own bytes, of the responses in each state, of coordinator failover, and
-//! of a randomized cluster.
+//! Tests of the transaction coordinator: record format, responses in each state, failover, and a randomized cluster
+//! simulation.
 
 mod cluster;
 mod failover;

@@ -14,8 +14,8 @@ use model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicParti
 ///   +--------------------------------------+--------------------------+--------------------------+
 /// ```
 ///
-/// With transaction version 2, an abort is also possible in `Empty`: the client may not know whether a partition was
-/// added.
+/// With transaction version 2 (TV2), a client may also abort in `Empty`. Brokers add partitions on its behalf, so after
+/// a failed Produce request the client cannot know whether the transaction has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TransactionState {
     /// The producer is initialized and has no transaction yet.
@@ -42,7 +42,8 @@ impl TransactionState {
         Self::CompleteAbort,
     ];
 
-    /// Returns the state with this number. Omits `Dead` and `PrepareEpochFence`, which Kafka never writes to the log.
+    /// Returns the state with this number. Returns `None` for `Dead` and `PrepareEpochFence`, which Kafka never writes
+    /// to the log.
     pub(crate) fn from_id(id: i8) -> Option<Self> {
         Self::ALL.into_iter().find(|state| *state as i8 == id)
     }
@@ -146,8 +147,9 @@ impl Transaction {
         }
     }
 
-    /// InitProducerId: returns the state with the next epoch, or with the new producer id in `rotated`, if any.
-    /// `expected` is true if the client sent its current epoch, which is then kept to recognize a retry.
+    /// InitProducerId: returns the state with the next epoch. If `rotated` holds a new producer id, uses that id with
+    /// epoch 0 instead. `expected` is true if the client sent its current epoch. That epoch is then saved in
+    /// `last_epoch`, so that a retry can be recognized.
     pub(crate) fn initialized(
         &self,
         rotated: Option<ProducerId>,
@@ -163,7 +165,7 @@ impl Transaction {
         Self { producer, last_epoch, ..self.emptied(timeout_ms, now) }
     }
 
-    /// A retried InitProducerId: returns the state with the same epoch.
+    /// Returns the `Empty` state without bumping the epoch, as a retried InitProducerId requires.
     pub(crate) fn emptied(&self, timeout_ms: i32, now: Timestamp) -> Self {
         Self {
             previous_producer_id: self.producer.id,
@@ -197,7 +199,7 @@ impl Transaction {
         }
     }
 
-    /// EndTxn: returns the state in which the markers are written. `next` is a new producer id if the epochs are
+    /// EndTxn: returns the `PrepareCommit` or `PrepareAbort` state. `next` is a new producer id if the epochs are
     /// exhausted.
     pub(crate) fn prepared(
         &self,

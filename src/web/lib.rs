@@ -36,8 +36,8 @@ pub use hyper::StatusCode;
 
 /// The maximum number of open connections; further ones wait to be accepted.
 const MAX_CONNECTIONS: usize = 256;
-/// The maximum number of open connections from one address, so that no client can starve the health checks. Further
-/// ones are closed.
+/// The maximum number of open connections from one address, so that no client can starve the health checks. Connections
+/// over this limit are closed at once.
 const MAX_CONNECTIONS_PER_ADDRESS: usize = 32;
 /// The timeout for receiving a request's headers, and for receiving a form's body.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,7 +71,7 @@ pub struct Request {
     pub credentials: Option<Credentials>,
     /// The host name that the client used to reach this server, without the port.
     pub host: String,
-    /// True for a state-changing form submitted from one of this server's pages. Its fields are among the parameters.
+    /// True if the request is a same-origin form submission (POST). The form fields are in `parameters`.
     pub is_form: bool,
 }
 

@@ -8,7 +8,7 @@ use crate::schema;
 use crate::schema::{Layout, Message, codec};
 
 schema! {
-    /// A broker's heartbeat, with the state that it requests.
+    /// A broker's heartbeat, which may also ask the controller to fence the broker or let it shut down.
     message BrokerHeartbeatRequest key 63, versions 0-2, flexible 0+ {
         broker_id: NodeId, 0+;
         broker_epoch: BrokerEpoch, 0+, default BrokerEpoch(-1);
@@ -16,7 +16,7 @@ schema! {
         want_fence: bool, 0+;
         want_shut_down: bool, 0+;
         offline_log_dirs: Vec<Uuid>, 1+, tag 0;
-        /// Null until the broker has caught up with the metadata, and thus knows its configuration.
+        /// Null until the broker has caught up with the metadata log, which holds its dynamic configuration.
         cordoned_log_dirs: Option<Vec<Uuid>>, 2+, tag 1;
     }
 

@@ -18,7 +18,7 @@ use crate::txn_markers::WriteTxnMarkersRequest;
 use crate::{response_shapes, tool_response_shapes};
 pub use peer_versions::{NoCommonVersion, PeerVersions};
 
-/// A request that this node can send, in the newest version that every Apache Kafka 4.x supports.
+/// A request that this node can send. Its default version is the newest that all Apache Kafka 4.x releases support.
 pub trait ClientRequest: Request {
     /// The version that is sent to a peer whose versions are not known.
     const VERSION: i16;
@@ -54,7 +54,8 @@ impl ClientRequest for ListConfigResourcesRequest {
     const VERSION: i16 = 0;
     const RESPONSE_SHAPE: &'static Shape = &tool_response_shapes::ListConfigResources;
 
-    /// Prefers v1, because v0 lists only client metrics resources. Apache Kafka 4.0 does not support v1.
+    /// Prefers v1, because v0 lists only client metrics resources. Version negotiation falls back to v0 for Apache
+    /// Kafka 4.0, which lacks v1.
     fn version(&self) -> i16 {
         1
     }
@@ -156,7 +157,7 @@ pub enum InvalidResponse {
 /// Encodes a request as a complete frame, length prefix included.
 ///
 /// # Errors
-/// A field is set that the version does not have.
+/// The request sets a field that does not exist in this API version.
 pub fn encode_request<R: Request>(
     message: &R,
     version: i16,
@@ -181,7 +182,7 @@ pub fn encode_request<R: Request>(
 /// Re-encodes a request as the client sent it, without a length prefix, for forwarding (KIP-590).
 ///
 /// # Errors
-/// A field is set that the version does not have.
+/// The request sets a field that does not exist in this API version.
 pub fn encode_forwarded_request<R: Request>(context: &Context, message: &R) -> Result<Bytes, String> {
     let text = |error: anyhow::Error| error.to_string();
     let (key, version) = (context.key(), context.version());
@@ -319,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_may_have_more_entries_than_a_request() {
+    fn the_entry_limit_for_requests_does_not_apply_to_responses() {
         use kafka_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
         use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
         let replicas = vec![BrokerId(1), BrokerId(2), BrokerId(3)];

@@ -1,6 +1,6 @@
 //! The context of a request (Kafka's `RequestContext`): the session of its client, and what the request's API version
-//! supports. Handlers never see the version itself. In the method docs, an API version in parentheses is usually the
-//! first version with that behavior.
+//! supports. Handlers never see the version itself. In the method docs, "(v3)" means API version 3 and later, unless
+//! stated otherwise.
 
 use std::sync::Arc;
 
@@ -99,8 +99,8 @@ impl Context {
         self.version() >= 3
     }
 
-    /// ApiVersions: returns whether features whose minimum version is 0 may be sent (v4; older Java clients fail on
-    /// them).
+    /// ApiVersions: returns whether the response may list features with a minimum version of 0 (v4). Older Java clients
+    /// fail on such features.
     pub fn knows_features_from_zero(&self) -> bool {
         self.version() >= 4
     }
@@ -110,8 +110,8 @@ impl Context {
         self.key() == ApiKey::Metadata && self.version() == 0
     }
 
-    /// Metadata: returns whether a field may be null: the list of topics (v1), the name of a topic (v10). Null is
-    /// invalid in earlier versions.
+    /// Metadata: returns whether the given field may be null. The topic list is nullable since v1, and a topic's name
+    /// since v10.
     pub fn may_be_null(&self, what: MetadataNull) -> bool {
         self.version() >= what as i16
     }
@@ -129,7 +129,7 @@ impl Context {
     }
 
     /// Returns true for a Fetch with the client id of a follower: `broker-<id>-fetcher-<n>`, as in Apache Kafka. Any
-    /// client may use such an id.
+    /// client can send such an id, so this does not prove that the sender is a follower.
     pub fn claims_follower_fetch(&self) -> bool {
         self.key() == ApiKey::Fetch && self.client_id().starts_with("broker-") && self.client_id().contains("-fetcher-")
     }
@@ -220,7 +220,8 @@ impl Context {
         }
     }
 
-    /// TxnOffsetCommit: returns whether the client handles COORDINATOR_LOAD_IN_PROGRESS (v2, KAFKA-7296).
+    /// TxnOffsetCommit: returns whether the client handles COORDINATOR_LOAD_IN_PROGRESS (v2, KAFKA-7296); older clients
+    /// get COORDINATOR_NOT_AVAILABLE.
     pub fn handles_loading_coordinator(&self) -> bool {
         self.version() >= 2
     }

@@ -15,7 +15,7 @@ pub struct Response<S> {
     pub session_id: i32,
     /// The topics, in the order of the session.
     pub topics: Vec<Topic<S>>,
-    /// The endpoints of the leaders in `current_leader` (KIP-951).
+    /// The endpoints of the leaders named in [`Partition::current_leader`] (KIP-951).
     pub endpoints: Vec<Endpoint>,
 }
 
@@ -52,7 +52,7 @@ pub struct Partition<S> {
     pub aborted: Option<Vec<(ProducerId, Offset)>>,
     /// The replica that the consumer should fetch from (KIP-392).
     pub preferred_read_replica: NodeId,
-    /// The records; `None` is encoded as an empty set, not as null.
+    /// The records; `None` is encoded as an empty record set, not as null.
     pub records: Option<S>,
 }
 
@@ -97,7 +97,7 @@ pub fn encode<S: Slice>(context: &Context, response: Response<S>) -> Vec<Chunk<S
     };
     out.bytes.put_i32(0); // Placeholder for the frame length, which `finish` fills in.
     out.bytes.put_i32(context.correlation_id());
-    out.tags(0); // The header's tagged fields. `tags` works here too: the header is flexible whenever the body is.
+    out.tags(0); // The header's tagged fields. The header is flexible in the same versions as the body.
     out.bytes.put_i32(0); // Throttle time.
     if out.version >= 7 {
         out.error(response.error);

@@ -1,8 +1,8 @@
 //! Validates the length fields of a request or response before the codec crate (kafka-protocol) decodes it.
 //!
-//! The codec allocates memory for an array's announced length before it reads any element: a request of 20 bytes
-//! could allocate gigabytes. The check walks over the request's [`Shape`]; it takes a few nanoseconds per field and no
-//! memory.
+//! The codec allocates memory for an array's declared length before it reads any element, so a request of 20 bytes
+//! could make it allocate gigabytes. The check walks over the request's [`Shape`]; it takes a few nanoseconds per field
+//! and no memory.
 
 mod invalid_utf8;
 
@@ -23,10 +23,10 @@ pub enum Malformed {
     /// More entries (array elements and tagged fields) than the limit.
     #[error("more than {0} array elements and tagged fields")]
     TooMany(usize),
-    /// A request combines very long names with very many entries.
-    #[error("its names are too long for this many array elements")]
+    /// A request combines very long names with very many entries; see `MAX_REPEATED_BYTES`.
+    #[error("the request combines very long names with too many array elements")]
     Repeated,
-    /// The content of a tagged field does not have the announced size.
+    /// The content of a tagged field does not have the declared size.
     #[error("tagged field {0} does not match its declared size")]
     Tag(u32),
 }
@@ -35,11 +35,12 @@ pub enum Malformed {
 /// hundreds of bytes in memory.
 pub const MAX_ENTRIES: usize = 250_000;
 
-/// Maximum length of a string in bytes. As in Kafka, it also applies to compact strings, whose prefix could hold more.
+/// Maximum length of a string in bytes. As in Kafka, it also applies to compact strings, even though their varint
+/// prefix could express a greater length.
 pub(crate) const MAX_STRING: usize = i16::MAX as usize;
 
-/// Maximum size of a request's strings if each is counted once per entry that it applies to, such as a topic name once
-/// per partition. Handlers may copy or compare a string that often. Valid topic names alone never reach this limit.
+/// Maximum total size of a request's strings, counting repeated use. A handler may copy or compare a topic name once
+/// per partition, so each string counts once per entry nested under it. Valid topic names alone never reach this limit.
 const MAX_REPEATED_BYTES: usize = 64 << 20;
 
 /// The layout of a message.
@@ -171,7 +172,7 @@ struct Walk<'a> {
     version: i16,
     flexible: bool,
     entries: usize,
-    /// The size of the strings so far, each counted once per entry that it applies to; see [`MAX_REPEATED_BYTES`].
+    /// The size of the strings so far, each counted once per entry nested under it; see [`MAX_REPEATED_BYTES`].
     repeated_bytes: usize,
     /// True if [`MAX_ENTRIES`] and [`MAX_STRING`] apply.
     is_request: bool,
@@ -333,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_name_is_rejected_with_very_many_partitions() {
+    fn a_request_with_a_long_topic_name_and_many_partitions_is_rejected() {
         // ElectLeaders v0: one topic with its partitions, then a timeout.
         let elect = |name: u16, partitions: u32| {
             let (text, numbers) = (vec![b'x'; name.into()], vec![0; 4 * partitions as usize + 4]);

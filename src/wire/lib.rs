@@ -1,5 +1,5 @@
-//! Kafka's wire protocol: request and response headers, the table of APIs, and the layout of messages. The only crate
-//! that deals with API versions.
+//! Kafka's wire protocol: request and response headers, the table of APIs, and the layout of messages. This is the only
+//! crate that deals with API versions.
 //!
 //! How a request is served:
 //!

@@ -1,5 +1,4 @@
-//! Incremental encoding of responses that consist of one long list, so that they need no more memory than their encoded
-//! size.
+//! Encodes a response that consists of one long list, one element at a time. Only the encoded bytes stay in memory.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, ResponseHeader};
@@ -104,7 +103,7 @@ mod tests {
     use crate::{Api, Header, Session};
 
     #[test]
-    fn a_listing_equals_the_response_encoded_by_the_codec() {
+    fn the_codec_decodes_a_listing_in_every_version() {
         let api = Api { key: ApiKey::DescribeGroups, min: 0, max: 6, shape: &crate::request_shapes::DescribeGroups };
         let session = Arc::new(Session::new([127, 0, 0, 1].into(), "PLAINTEXT".into(), SecurityProtocol::Plaintext));
         for (version, count) in (0..=6).flat_map(|version| [0, 1, 200, 20_000].map(|count| (version, count))) {

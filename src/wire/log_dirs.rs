@@ -103,7 +103,7 @@ impl Decodable for Response {
             let body = kafka_protocol::messages::DescribeLogDirsResponse::decode(buf, version)?;
             return Ok(body.into());
         }
-        bail!("decoding responses of this version is not supported")
+        bail!("decoding DescribeLogDirs responses newer than v4 is not supported")
     }
 }
 

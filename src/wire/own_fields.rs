@@ -1,6 +1,6 @@
 //! Ottla-specific tagged fields (KIP-482) in Kafka's responses, for information that Kafka's protocol cannot report.
 //!
-//! A client requests a field by sending an empty one with the same tag in its request ([`request`]). Apache Kafka
+//! To ask for such a field, a client adds an empty field with the same tag to its request ([`request`]). Apache Kafka
 //! ignores the empty field, and other clients ignore tags that they do not know.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub type TaggedFields = BTreeMap<i32, Bytes>;
 
 /// A message that is sent as a tagged field.
 pub trait OwnField: Message {
-    /// The tag. Must be large: Kafka numbers its own tags from 0.
+    /// The tag. Must be large, to avoid a collision with Kafka's own tags, which count up from 0.
     const TAG: i32;
 }
 
@@ -36,7 +36,7 @@ schema! {
         member_id: String, 0+;
         /// The `client.id` of the member.
         client_id: String, 0+;
-        /// The address of the member, as in the descriptions of groups: `/127.0.0.1`.
+        /// The address of the member, formatted as in DescribeGroups: `/127.0.0.1`.
         client_host: String, 0+;
         /// The change in plain words. It may end with the reason that the client gave (KIP-800).
         reason: String, 0+;
@@ -57,9 +57,9 @@ schema! {
     struct TopicProducer {
         /// The `client.id`.
         client_id: String, 0+;
-        /// The address: `127.0.0.1`.
+        /// The client's address, such as `127.0.0.1`.
         client_host: String, 0+;
-        /// The principal: `User:alice`.
+        /// The client's principal, such as `User:alice`.
         principal: String, 0+;
         /// The number of records that the client wrote in the last `interval_ms`.
         records: i64, 0+;

@@ -1,8 +1,8 @@
 //! Declares Kafka's messages and records, one line per field: [`schema!`] generates the type, its encoding in every
-//! version, and its layout as data.
+//! version, and a [`Layout`] that describes its fields.
 //!
-//! The codec crate (kafka-protocol) has neither the records that Kafka keeps in its own topics nor the newest messages.
-//! Here each is declared once, in the notation of Kafka's JSON schemas:
+//! The codec crate (kafka-protocol) lacks the newest messages and the records of Kafka's internal topics. These are
+//! declared with `schema!` instead, in a notation based on Kafka's JSON schemas:
 //!
 //! ```text
 //! schema! {
@@ -20,9 +20,9 @@
 //! ```
 //!
 //! An `Option` may be null in all versions of its field, unless a clause such as `nullable 4+` narrows the range.
-//! Fields marked `ignorable true` are left out of versions that do not have them; other fields must hold their default
-//! value in such versions ([`EncodeError::NotInVersion`]). Unknown tagged fields are kept in `unknown_tags` and written
-//! back.
+//! If a field is set to a non-default value and the version lacks that field, encoding fails with
+//! [`EncodeError::NotInVersion`]. A field marked `ignorable true` is silently omitted instead. Unknown tagged fields
+//! are kept in `unknown_tags` and included when the message is encoded again.
 
 mod codec;
 mod error;

@@ -39,9 +39,9 @@ pub trait ApiRequestHandler: Send + Sync {
     /// The type of its file ranges.
     type Slice: Slice;
 
-    /// Runs `work`, which decodes and handles a request and encodes the response. May delay a request with many entries
-    /// (array elements and tagged fields): each is only a few bytes on the wire, but costs CPU time and hundreds of
-    /// bytes of memory.
+    /// Runs `work`, which decodes and handles a request and encodes the response. `entries` counts the request's array
+    /// elements and tagged fields. The node may delay a request with many entries, because each one is only a few bytes
+    /// on the wire, but costs CPU time and hundreds of bytes of memory.
     fn run(
         &self,
         api: ApiKey,
@@ -54,14 +54,14 @@ pub trait ApiRequestHandler: Send + Sync {
         false
     }
 
-    /// Returns the function that decides how long this request throttles its client (KIP-219). Called before the
+    /// Returns the function that computes the throttle time for this request (KIP-219). Called before the
     /// request is handled; `size` is the request size in bytes. Returns `None` if no quota applies.
     fn throttle_time(&self, _context: &Context, _size: usize) -> Option<ThrottleTime> {
         None
     }
 }
 
-/// The response to a request, or the reason why it could not be decoded.
+/// The response to a request, or the reason why the request could not be decoded.
 pub type ServeResult<S> = Result<EncodedResponse<S>, InvalidRequest>;
 
 /// Handles the requests of one API.
@@ -84,7 +84,7 @@ pub enum HandlerResponse<T, S> {
     Later(Pin<Box<dyn Future<Output = HandlerResponse<T, S>> + Send>>),
     /// A response that is encoded already.
     Chunks(Vec<Chunk<S>>),
-    /// A response that throttles its client for at least this duration, as decided by the handler.
+    /// A response with a throttle time set by the handler. If a quota requires a longer time, that one applies.
     Throttled(Box<HandlerResponse<T, S>>, Duration),
     /// No response is expected (`acks=0`).
     Nothing,
@@ -93,7 +93,7 @@ pub enum HandlerResponse<T, S> {
 }
 
 impl<T, S> HandlerResponse<T, S> {
-    /// Returns a response that throttles its client for this time, which may be zero.
+    /// Attaches a throttle time to `response`, unless `time` is zero.
     pub fn throttled(response: impl Into<Self>, time: Duration) -> Self {
         if time.is_zero() { response.into() } else { Self::Throttled(Box::new(response.into()), time) }
     }
@@ -118,7 +118,7 @@ impl<T, S> From<T> for HandlerResponse<T, S> {
 pub enum EncodedResponse<S> {
     /// The chunks to be sent.
     Ready(Vec<Chunk<S>>),
-    /// The chunks to be sent, if any; then no requests are read from the connection for this long.
+    /// The chunks to be sent, if any, and how long to mute the connection afterwards.
     Throttled(Vec<Chunk<S>>, Duration),
     /// A future that produces the response.
     Later(Pin<Box<dyn Future<Output = EncodedResponse<S>> + Send>>),
@@ -126,7 +126,7 @@ pub enum EncodedResponse<S> {
     Nothing,
     /// Close the connection.
     Close,
-    /// The response has a field set that the client's version cannot carry. This is a bug in the handler.
+    /// The response uses a field that the request's API version lacks. This is a bug in the handler.
     /// Close the connection.
     Unencodable(String),
 }
@@ -134,7 +134,7 @@ pub enum EncodedResponse<S> {
 /// Why a request could not be decoded. Its connection is closed.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidRequest {
-    /// A length field is inconsistent with the size of the frame.
+    /// A length field is inconsistent with the size of the frame, or the request exceeds a limit in [`guard`].
     #[error(transparent)]
     Malformed(#[from] Malformed),
     /// The content does not match the schema, for example a null in a non-nullable field.

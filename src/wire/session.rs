@@ -13,8 +13,8 @@ use model::{ErrorCode, KafkaPrincipal, SecurityProtocol, cut};
 /// The name and the version of a client's software are each truncated to this many bytes.
 const MAX_SOFTWARE: usize = 200;
 
-/// What is known about a connection's client. Authentication does not modify a session: it installs a clone with the
-/// new principal, and requests in flight keep the old session.
+/// The identity and state of a connection's client. After authentication, the connection switches to a copy of its
+/// session with the new principal. Requests in flight keep the old session.
 #[derive(Clone, Debug)]
 pub struct Session {
     /// The address of the client.
@@ -29,15 +29,15 @@ pub struct Session {
     pub is_token_authenticated: bool,
     /// True if a broker forwarded the request; `protocol` then describes the broker's connection, not the client's.
     pub is_forwarded: bool,
-    /// True once a request has failed with NOT_CONTROLLER. Only read for forwarded requests, which each have a session
-    /// of their own.
+    /// True once a request has failed with NOT_CONTROLLER. Only read for forwarded requests, where it makes the whole
+    /// Envelope fail with that error. Each forwarded request has its own session.
     pub got_not_controller: Arc<AtomicBool>,
     /// The reason why the request could not be forwarded to the active controller. The response has this error instead
     /// of NOT_CONTROLLER.
     pub forwarding_error: Option<ErrorCode>,
     /// True for requests that a node sends to itself: they are always authorized.
     pub is_own: bool,
-    /// Number of partitions on which delayed fetches of this connection are parked.
+    /// Number of partitions that this connection's delayed fetches are waiting on.
     pub delayed_partitions: Arc<AtomicUsize>,
     /// The port of the client's connection; 0 if it is unknown.
     pub port: u16,

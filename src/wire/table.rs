@@ -22,8 +22,9 @@ pub struct Api {
 }
 
 impl Api {
-    /// Returns the oldest version that ApiVersions reports. For Produce this is 0 although v0 to v2 were
-    /// removed: librdkafka would otherwise not compress (KIP-896, `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`).
+    /// Returns the oldest version that ApiVersions reports. For Produce this is 0, although v0 to v2 were removed,
+    /// because librdkafka disables compression unless v0 is advertised (KIP-896,
+    /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`).
     pub fn advertised_min(&self) -> i16 {
         if self.key == ApiKey::Produce { 0 } else { self.min }
     }
@@ -40,8 +41,8 @@ pub struct Header {
     pub correlation_id: i32,
     /// The `client.id`.
     pub client_id: Option<Bytes>,
-    /// True if the client requested a version of ApiVersions that is not supported. The response has version 0 and
-    /// UNSUPPORTED_VERSION, whatever the body is (KIP-511).
+    /// True if the client requested a version of ApiVersions that is not supported. The node ignores the request body
+    /// and sends a v0 response with UNSUPPORTED_VERSION (KIP-511).
     pub is_unknown_api_versions: bool,
 }
 
@@ -87,7 +88,7 @@ impl Header {
                 }
                 let text = frame.split_to(length);
                 // Some clients send `client.id` in whatever encoding their configuration file has. Replace invalid
-                // UTF-8, as Kafka does. That makes the id longer, so truncate it to a length that can be encoded.
+                // UTF-8, as Kafka does. That can make the id longer, so truncate it to the maximum string length.
                 match text::java(&text) {
                     Cow::Borrowed(_) => Some(text),
                     Cow::Owned(valid_utf8) => Some(model::cut(&valid_utf8, MAX_STRING).to_owned().into()),
@@ -131,9 +132,12 @@ fn varint(frame: &mut Bytes) -> Result<u32, HeaderError> {
 /// Declares the APIs of a node: one row per API with its versions.
 ///
 /// Both `APIS` (for ApiVersions) and `dispatch` are generated from these rows, so advertising an API without a handler
-/// is a compile error. `as N` names the newest version that the codec (`kafka-protocol`) supports, for APIs whose later
-/// versions change only semantics, not layout. `throttle time` is followed by the function that sets
-/// `throttle_time_ms`, for response types without such a top-level field.
+/// is a compile error. A row may end with these clauses:
+///
+/// - `as N`: decode and encode versions above N as version N. Use it when the codec (`kafka-protocol`) stops at N and
+///   the later versions have the same layout.
+/// - `throttle time f`: call `f` to set the throttle time. Use it when the response has no top-level
+///   `throttle_time_ms` field.
 #[macro_export]
 macro_rules! apis {
     (@throttle_time $request:ty,) => {
@@ -220,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tagged_fields_of_a_header_are_limited() {
+    fn a_header_with_too_many_tagged_fields_is_rejected() {
         // The header has 2^18 empty tagged fields of two bytes each, which is more than `MAX_ENTRIES`.
         let frame: Vec<u8> = [vec![0, 18, 0, 3, 0, 0, 0, 9, 0, 0, 0x80, 0x80, 0x10], vec![0; 2 << 18]].concat();
         assert_eq!(Header::decode(APIS, &mut Bytes::from(frame)).unwrap_err(), HeaderError::Malformed);

@@ -16,8 +16,8 @@ pub type ThrottleTime = Box<dyn FnOnce(bool) -> Duration + Send>;
 /// Sets `throttle_time_ms` in a response. The codec omits the field in versions that lack it.
 pub(crate) type SetThrottleTime<T> = fn(&mut T, i32);
 
-/// Like [`encode_response`], but throttles the client for the longer of `throttle_time` and the handler's throttle
-/// time.
+/// Like [`encode_response`], but also throttles the client. Uses the time required by quotas (`throttle_time`) or the
+/// time set by the handler, whichever is longer.
 pub(crate) fn encode_throttled<T, S>(
     response: HandlerResponse<T, S>,
     correlation_id: i32,
@@ -73,8 +73,9 @@ pub fn forwarded_throttle_time(context: &Context, response: &[u8]) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
-/// Sets `throttle_time_ms` in an encoded response if it is the first field of the body, as in all responses that
-/// handlers encode themselves.
+/// Sets `throttle_time_ms` in a response that the handler encoded itself. Such responses either start with that field
+/// or lack it. To find out which, encodes a default response with two different times and compares the first four
+/// bytes.
 fn set_in_chunks<T, S>(chunks: &mut [Chunk<S>], version: i16, ms: i32, set: SetThrottleTime<T>)
 where
     T: Default + Encodable + HeaderVersion,
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn responses_have_the_throttle_time_where_their_version_has_the_field() {
+    fn the_throttle_time_is_set_in_every_version_that_has_the_field() {
         assert_since!(0, ProduceRequest, false);
         assert_since!(0, FetchRequest, false);
         assert_since!(1, ApiVersionsRequest, false);

@@ -13,7 +13,7 @@ schema! {
         markers: Vec<WritableTxnMarker>, 0+;
     }
 
-    /// The end of one transaction, on some of its partitions.
+    /// The commit or abort marker of one transaction, and the partitions to write it to.
     struct WritableTxnMarker {
         producer_id: ProducerId, 0+;
         producer_epoch: ProducerEpoch, 0+;

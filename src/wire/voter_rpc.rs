@@ -1,6 +1,6 @@
 //! The only Ottla-specific API: messages between the voters of the metadata quorum, on the controller listeners.
 //!
-//! Its frames have Kafka's request header, so that it shares a listener with Kafka's APIs. ApiVersions does not list
+//! This API uses Kafka's request header, so it can share a listener with Kafka's APIs. ApiVersions does not list
 //! it: Apache Kafka's controllers use a different protocol among themselves, and never share a quorum with Ottla's.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};

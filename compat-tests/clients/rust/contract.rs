@@ -84,7 +84,8 @@ pub fn security() -> Vec<(&'static str, String)> {
     settings
 }
 
-/// Panics: the runner's table must list the scenarios that a client does not support.
+/// Panics because the client cannot run this scenario. To skip it, add it to `UNSUPPORTED` in
+/// `compat-tests/compat/clients/table.rs`.
 fn unsupported(what: &str) -> ! {
     panic!("this client cannot {what}: list the scenario as unsupported")
 }
@@ -217,7 +218,7 @@ fn admin(client: &mut impl Client, made: &str) {
     eventually(None, || client.partitions(made));
 }
 
-/// Retries, because Apache Kafka responds from a metadata image that may be a moment old.
+/// Asserts that `look` returns `expected` within 10 s. Apache Kafka's metadata may briefly lag behind a change.
 fn eventually<T: PartialEq + std::fmt::Debug>(expected: T, mut look: impl FnMut() -> T) {
     let end = Instant::now() + Duration::from_secs(10);
     let mut seen = look();
@@ -237,7 +238,7 @@ fn line() {
     std::io::stdin().read_line(&mut String::new()).expect("stdin should be readable");
 }
 
-/// Returns a flag that is set once stdin has a line.
+/// Returns a flag that is set when a line arrives on stdin.
 fn leave_signal() -> Arc<AtomicBool> {
     let leave = Arc::new(AtomicBool::new(false));
     let signal = Arc::clone(&leave);
@@ -249,7 +250,7 @@ fn leave_signal() -> Arc<AtomicBool> {
 }
 
 /// Prints a record that a group member has read.
-#[allow(dead_code, reason = "not every client has groups")]
+#[allow(dead_code, reason = "not every client supports consumer groups")]
 pub fn print_record(partition: i32, offset: i64, value: &[u8]) {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{partition} {offset} {}", String::from_utf8_lossy(value)).expect("stdout should be writable");

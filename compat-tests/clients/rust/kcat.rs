@@ -43,11 +43,11 @@ impl Kcat {
         command
     }
 
-    /// Produces records with one call of kcat. They must all have the same headers. They must not mix null and empty
-    /// keys or values, because `-Z` sends every empty one as null.
+    /// Produces records with one call of kcat. All records must have the same headers. If any key or value is null,
+    /// none may be empty: nulls need `-Z`, which turns every empty key or value into null.
     fn produce(&self, partition: Option<i32>, records: &[Record], codec: &str, idempotent: bool) {
-        // The long linger time collects the records in one batch; a batch of one record would not be compressed.
-        // This adds no delay, because kcat flushes at the end of its input.
+        // Set a long `linger.ms` so that the records are batched: a single small record would be sent uncompressed.
+        // Lingering adds no delay, because kcat flushes at the end of its input.
         let mut command = self.command(&["-P", "-t", &self.topic, "-K", "\t", "-z", codec, "-X", "linger.ms=1000"]);
         command.args(["-X", &format!("enable.idempotence={idempotent}"), "-X", "acks=all"]);
         if let Some(partition) = partition {
@@ -145,7 +145,7 @@ impl Client for Kcat {
 impl Drop for Kcat {
     fn drop(&mut self) {
         if let Some(reader) = &mut self.reader {
-            // The process may have ended by itself.
+            // Ignore errors: kcat may already have exited.
             let _ = reader.child.kill();
             let _ = reader.child.wait();
         }

@@ -210,7 +210,7 @@ impl Client for RustRdkafka {
         while !leave.load(Ordering::Relaxed) {
             let Some(Ok(it)) = member.poll(Duration::from_millis(200)) else { continue };
             print_record(it.partition(), it.offset(), it.payload().unwrap_or_default());
-            // The commit may fail during a rebalance. The partition's new owner then reads the record again.
+            // Ignore errors: if the commit fails during a rebalance, the partition's new owner reads the record again.
             let _ = member.commit_message(&it, CommitMode::Sync);
         }
     }

@@ -81,7 +81,7 @@ impl Client for Rskafka {
             timestamp: it.timestamp.map_or_else(Utc::now, stamp),
         };
         let records: Vec<_> = records.into_iter().map(record).collect();
-        // The client sends the records of one call in one batch, and the size of a batch is limited.
+        // rskafka sends one batch per `produce` call, so split the records to stay under `message.max.bytes`.
         let mut batch = Vec::new();
         let mut size = 0;
         for record in records {

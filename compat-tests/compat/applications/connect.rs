@@ -17,9 +17,9 @@ use crate::kit::{Stopwatch, jars, port};
 use crate::raw::{Connection, admin};
 
 const LINES: usize = 100_000;
-/// Lines per transaction. The connector reads up to 1,024 bytes ahead, and emits those buffered lines only when it can
-/// read more from the file. The last batch of lines is larger than that buffer, so the connector must read from the
-/// file for it, and then emits all remaining lines.
+/// Lines per transaction. The last batch must be larger than the connector's 1,024-byte read buffer. The connector
+/// emits lines only after reading new data from the file, so it would never emit a last batch that was already fully
+/// buffered.
 const BATCH_SIZE: usize = 200;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,5 +1,5 @@
-//! Kafka Streams with `exactly_once_v2`: two instances count words, and the counts of each word must be 1, 2, 3, ...
-//! without a gap or repetition.
+//! Kafka Streams with `exactly_once_v2`: two instances count words. For each word, the output topic must contain the
+//! running counts 1, 2, 3, ... with no gaps or duplicates.
 
 use std::collections::BTreeMap;
 use std::io::Write;

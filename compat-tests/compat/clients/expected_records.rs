@@ -8,7 +8,7 @@ use crate::raw::record::{Record, StoredBatch};
 
 const CODECS: &[&str] = &["none", "gzip", "snappy", "lz4", "zstd"];
 
-/// Batches with fewer bytes of keys and values than this may get larger when compressed.
+/// Size in bytes (keys plus values) below which a batch may be left uncompressed, because compression could enlarge it.
 const INCOMPRESSIBLE: usize = 100;
 
 /// A record that a scenario must produce, as specified in `clients/README.md`.
@@ -159,8 +159,8 @@ fn records(stored: &[Vec<StoredBatch>], partition: usize) -> impl Iterator<Item 
     stored.get(partition).into_iter().flatten().flat_map(|batch| &batch.records)
 }
 
-/// Checks that every batch has the codec `name`. Small batches may have none: librdkafka and franz-go send a batch
-/// uncompressed if the codec does not make it smaller, and the first record may well be alone in its batch.
+/// Checks that every batch has the codec `name`. Small batches may be uncompressed, because librdkafka and franz-go
+/// skip compression when it saves no space. This can happen when the first record is sent in a batch of its own.
 fn codec(stored: &[Vec<StoredBatch>], partition: usize, name: &str) -> Result<()> {
     let length = |field: &Option<Vec<u8>>| field.as_ref().map_or(0, Vec::len);
     for batch in stored.get(partition).into_iter().flatten() {

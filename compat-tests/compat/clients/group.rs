@@ -24,7 +24,8 @@ use crate::raw::{Connection, admin, batch, frames};
 /// Interval at which the background producer (the load) writes a record to each partition.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// Time limit for a member to leave. Without LeaveGroup it would stay until its session timeout of 30 s or more.
+/// Time limit for a member to leave. The limit is below the session timeout (30 s or more), so a member that exits
+/// without leaving the group fails the check.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Partition and offset of a record.
@@ -42,7 +43,7 @@ pub struct GroupScenario<'a> {
 }
 
 impl GroupScenario<'_> {
-    /// Runs the scenario with members that are instances of this client program.
+    /// Runs the scenario. `program` returns the command that starts one member.
     ///
     /// # Errors
     /// An assignment is wrong, a record is lost, the third member does not resume at the committed offsets, or a step
@@ -173,8 +174,8 @@ impl GroupScenario<'_> {
     }
 }
 
-/// Waits until each member has read records beyond these offsets in its share of the partitions, and together they
-/// cover all partitions.
+/// Waits until every partition has been read past its offset in `ends`. Each member must account for at least an equal
+/// share of the partitions.
 fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
     let share = ends.len() / members.len();
     let since = Stopwatch::start();
@@ -193,7 +194,7 @@ fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
             return Ok(());
         }
         if since.left_of(LIMIT).is_none() {
-            bail!("after {LIMIT:?} only partitions {seen:?} were read past {ends:?}; counts per member: {counts:?}");
+            bail!("after {LIMIT:?} partitions {seen:?} were read past {ends:?}; partitions per member: {counts:?}");
         }
         crate::pause::short();
     }

@@ -1,4 +1,5 @@
-//! Installs the clients' programs: pinned versions from their registries, built once into the cache.
+//! Installs the test program of each client library. Pinned library versions are downloaded from their package
+//! registries, and each build is cached.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use crate::kit::cache::{cached, run};
 use crate::kit::go::go;
 use crate::kit::paths;
 
-/// Language of a client, with its program or version.
+/// A client's test program, identified by its language and its name (for Java, the library version).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
     /// A script, with the wheels of `requirements.txt`.
@@ -97,7 +98,8 @@ impl Program {
         })
     }
 
-    /// Returns the directory shared by all programs of this language. The first caller creates it; others wait.
+    /// Returns the installation directory: one per language, or for Java one per library version. The first caller
+    /// creates it; others wait.
     fn folder(self) -> Result<PathBuf> {
         type Folder = OnceLock<Result<PathBuf, String>>;
         static FOLDERS: Mutex<BTreeMap<&str, Arc<Folder>>> = Mutex::new(BTreeMap::new());

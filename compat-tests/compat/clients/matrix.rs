@@ -13,7 +13,7 @@ pub type Outcomes = BTreeMap<(&'static str, &'static str), bool>;
 /// Returns the matrix as a Markdown table with one row per client.
 ///
 /// # Errors
-/// The run left out a check, so that the result of a cell is unknown.
+/// A cell has no result because its check was not run.
 pub fn markdown(date: &str, outcomes: &Outcomes) -> Result<String> {
     let mut out = format!(
         "As of {date}. [What each scenario does](../compat-tests/clients/README.md). Besides the client's own result, the records on the broker, \

@@ -16,7 +16,7 @@ pub enum Partitioner {
 }
 
 impl Partitioner {
-    /// Checks that the keys of each partition are where the partitioner puts them.
+    /// Checks that each key is in the partition that this partitioner chooses. `found` lists the keys by partition.
     ///
     /// # Errors
     /// A key is in the wrong partition.

@@ -100,7 +100,7 @@ fn until(nodes: &Nodes, what: &str, holds: impl Fn(&Partitions) -> bool) -> Resu
     let since = Stopwatch::start();
     for id in nodes.ids().into_iter().filter(|id| nodes.process(*id).is_ok()) {
         while !holds(&state::partitions(&mut open(nodes, id)?)?) {
-            ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting until {what} on node {id}");
+            ensure!(since.left_of(TIMEOUT).is_some(), "node {id}: timed out waiting until {what}");
             pause::until(Stopwatch::start(), POLL_INTERVAL);
         }
     }

@@ -1,7 +1,7 @@
 //! The Java client produces to newly created topics on a three-node cluster. Every record must be acknowledged.
 //!
-//! A broker may get a partition's metadata later than the client does. The broker may then reject the producer's first
-//! batch but accept the second (KAFKA-15591).
+//! The check targets a race: a broker that learns of a partition later than the client does may reject the producer's
+//! first batch but accept the second (KAFKA-15591).
 
 use std::path::Path;
 

@@ -1,6 +1,6 @@
-//! Checks how groups behave while `__consumer_offsets` cannot be replicated: one follower is frozen, then the ISR is
-//! below its minimum. Reads return at once, commits fail promptly, members stay in the group, and commits succeed again
-//! afterwards.
+//! Checks how groups behave while `__consumer_offsets` cannot be replicated, first with a frozen follower and then with
+//! an ISR below `min.insync.replicas`. Reads must return at once, commits must fail promptly, and members must stay in
+//! the group. Commits must succeed again once replication recovers.
 
 use std::path::Path;
 use std::time::Duration;
@@ -71,7 +71,7 @@ impl TroubleTest<'_> {
         let took = self.failing_commit();
         self.nodes.process(frozen)?.resume();
         let took = took?;
-        ensure!(took >= COMMIT_TIMEOUT / 2 && took < COMMIT_TIMEOUT * 3, "commit failed too soon or late: {took:?}");
+        ensure!(took >= COMMIT_TIMEOUT / 2 && took < COMMIT_TIMEOUT * 3, "commit timeout not honored: took {took:?}");
         self.commit_until_success()?;
         self.all_in_sync()?;
         Ok(took)

@@ -1,5 +1,6 @@
 //! Unclean leader election. A partition without in-sync replicas has no leader until `unclean.leader.election.enable`
-//! is set. Then the records that only the former leader had are lost. The election and the truncation are logged.
+//! is set. An out-of-sync replica is then elected, and the records that it lacks are lost. The election and the
+//! truncation are logged.
 
 use std::path::Path;
 use std::time::Duration;

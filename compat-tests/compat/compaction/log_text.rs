@@ -17,7 +17,8 @@ use crate::raw::{Connection, reader};
 /// Time limit that covers any compaction of these small logs on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Time range of each cleaner pass, in milliseconds since 1970. A delete horizon is shown as the pass that set it.
+/// Time range of each cleaner pass, in milliseconds since 1970. Delete horizons depend on the clock, so the text
+/// replaces each one with the number of the pass that set it.
 pub type Passes = Vec<RangeInclusive<i64>>;
 
 /// Waits until each partition in `expected` is compacted up to exactly the given offset.
@@ -48,7 +49,8 @@ pub struct LogText<'a> {
     pub partition: &'a str,
     pub passes: &'a Passes,
     pub delete_retention_ms: i64,
-    /// True to print the actual producer ids, which must then match on both brokers. Otherwise producers are numbered.
+    /// True to print the actual producer ids, which must then match on both brokers. Otherwise producers are numbered
+    /// in order of appearance.
     pub producer_ids: bool,
 }
 
@@ -81,7 +83,7 @@ impl LogText<'_> {
         Ok(text)
     }
 
-    /// Returns the batches and records as a consumer fetches them, without segments.
+    /// Returns the batches and records as a consumer fetches them. The text does not show segment boundaries.
     ///
     /// # Errors
     /// The same as for [`LogText::files`], or the connection ends.

@@ -18,8 +18,8 @@ use crate::raw::{Connection, admin, reader};
 /// The number of distinct keys. Each is written once, and every fourth a second time.
 const KEYS: u64 = 1_000_000;
 const MAP_MIB: u64 = 4;
-/// Allowed growth of resident memory: the map, and what the allocator keeps for each thread that takes part in the
-/// compaction. Holding all keys at once would take another 24 MiB.
+/// Allowed growth of resident memory: the offset map plus the allocator's per-thread overhead. Holding all keys at once
+/// would take another 24 MiB.
 const MAX_GROWTH_MIB: u64 = MAP_MIB + 28;
 /// Time limit. The check takes half a minute on an idle machine, and up to ten minutes on a busy one.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -43,7 +43,7 @@ pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
     while !passes.contains(&end) {
         peak = peak.max(broker.process().resident_kib()?.0);
         passes.extend(cleaner_offsets(&log_dir).unwrap_or_default().into_values());
-        ensure!(since.left_of(TIMEOUT).is_some(), "compacted only to {:?} of {end} in {TIMEOUT:?}", passes.last());
+        ensure!(since.left_of(TIMEOUT).is_some(), "cleaner at offset {:?} of {end} after {TIMEOUT:?}", passes.last());
         pause::short();
     }
     let took = since.elapsed();

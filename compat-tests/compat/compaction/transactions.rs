@@ -14,7 +14,8 @@ use crate::raw::transaction::TransactionalProducer;
 use crate::raw::{Connection, admin, frames};
 
 /// Timestamp increment, large enough to roll a segment. Record timestamps start at the current time and run into the
-/// future. Transaction markers get the broker's current time, and would roll segments if the records were older.
+/// future. If they were in the past, transaction markers would roll extra segments, because a marker carries the
+/// broker's current time.
 const STEP_MS: i64 = 120_000;
 const TOPICS: [&str; 2] = ["ended", "open"];
 
@@ -89,9 +90,9 @@ impl Writer {
 const PLAIN: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
 const LZ4: BatchOptions = BatchOptions { codec: Codec::Lz4, ..PLAIN };
 
-/// Writes consecutive and concurrent transactions over several segments: committed, aborted, with all records
-/// overwritten, and one that stays open. Returns the base offset of the open one's segment: from there on nothing may
-/// be compacted.
+/// Writes consecutive and concurrent transactions over several segments. Some commit, some abort, some have all their
+/// keys overwritten later, and one stays open. Returns the base offset of the segment that holds the open transaction.
+/// Compaction must stop at that offset.
 fn write(to: &mut Writer) -> Result<i64> {
     for topic in TOPICS {
         let configs = [

@@ -33,7 +33,7 @@ struct Workload {
     /// Start of the workload in milliseconds since 1970.
     start: i64,
     passes: Passes,
-    /// A producer whose last batch lost all its records in the first pass.
+    /// Id and epoch of a producer whose last batch is emptied by the first pass.
     idle_producer: (i64, i16),
     text: String,
     records: usize,
@@ -75,8 +75,8 @@ pub fn run(kind: Kind, dir: &Path, start: i64) -> Result<(Outcome, crate::kit::b
 }
 
 impl Workload {
-    /// Creates the topics such that no log is dirty enough for the cleaner at first. This way no pass starts before all
-    /// of its records are written.
+    /// Creates the topics with `min.cleanable.dirty.ratio=1`, so that the cleaner does not start while records are
+    /// still being written.
     fn create(&mut self) -> Result<()> {
         let (day, days) = (DAY.to_string(), (5 * DAY).to_string());
         let own: &[(&str, &[(&str, &str)])] = &[
@@ -143,7 +143,7 @@ impl Workload {
         ])?;
         let keys = self.produce(&BatchSpec("keys", 30, Codec::None, None, "z=1"))?;
         let bulk = self.bulk(6, 7)?;
-        // Wait until retention has deleted the old records of `both`, so that the pass compacts only the rest.
+        // Wait until retention has deleted the old records of the topic `both`, so that only the rest is compacted.
         self.wait_start("both", 4)?;
         self.pass(
             &[
@@ -178,7 +178,7 @@ impl Workload {
         )
     }
 
-    /// Runs the third pass, after most keys were written again.
+    /// Overwrites more keys, and runs the third pass. This time the topic `ratio` is dirty enough to be compacted.
     fn third_pass(&mut self) -> Result<()> {
         self.prevent_passes()?;
         self.produce_all(&[
@@ -191,7 +191,7 @@ impl Workload {
         self.pass(&[("keys", &[("min.cleanable.dirty.ratio", "0")])], &[("keys-0", keys), ("ratio-0", ratio)])
     }
 
-    /// Keeps the cleaner away from `keys` and `bulk` while the records for the next pass are written.
+    /// Suspends compaction of the topics `keys` and `bulk` while the records for the next pass are written.
     fn prevent_passes(&mut self) -> Result<()> {
         for topic in ["keys", "bulk"] {
             admin::alter(&mut self.connection, topic, &[("min.cleanable.dirty.ratio", "1")])?;
@@ -305,13 +305,13 @@ impl Workload {
             if start == [Some(offset)] {
                 return Ok(());
             }
-            ensure!(since.elapsed().as_secs() < 60, "{topic} starts at {start:?} and not at {offset}");
+            ensure!(since.elapsed().as_secs() < 60, "{topic}: the log start offset is {start:?}, expected {offset}");
             pause::short();
         }
     }
 }
 
-/// Returns records of these keys with values of 30 bytes.
+/// Returns a `key=value` record for each key, with `value` padded to 30 bytes.
 fn records_with_long_values(keys: &str, value: u8) -> String {
     let pairs: Vec<String> = keys.split(' ').map(|key| format!("{key}={value:030}")).collect();
     pairs.join(" ")

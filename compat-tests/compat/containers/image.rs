@@ -1,5 +1,5 @@
-//! Builds the container image's root folder as `docker/Dockerfile` does. This machine's shell and tools stand in for
-//! the base image, so no registry is needed.
+//! Builds the container image's root filesystem as `docker/Dockerfile` does. This machine's shell and tools stand in
+//! for the base image, so no registry is needed.
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};

@@ -57,7 +57,7 @@ impl Podman {
         &self.folder
     }
 
-    /// Adds the variables by which podman, and programs that call it, find this configuration.
+    /// Sets the environment variables that point podman to this configuration, even if `command` runs it indirectly.
     pub fn environment(&self, mut command: Command) -> Command {
         command.env("CONTAINERS_CONF", self.folder.join("containers.conf"));
         command.env("CONTAINERS_STORAGE_CONF", self.folder.join("storage.conf"));
@@ -80,9 +80,9 @@ impl Podman {
         self.run(&["run", "--rm", "--publish", "127.0.0.1::9092", "localhost/probe", "/busybox", "true"]).map(drop)
     }
 
-    /// Builds [`IMAGE`] from a root folder, with the settings of `docker/Dockerfile`, except for `EXPOSE`. Podman's API
-    /// reports exposed ports as if they were to be published, so Testcontainers for Node would wait for host port
-    /// bindings that never appear.
+    /// Builds [`IMAGE`] from a root filesystem, with the settings of `docker/Dockerfile`. `EXPOSE` is left out because
+    /// podman's API reports exposed ports as published. Testcontainers for Node would then wait for host port bindings
+    /// that never appear.
     pub fn import(&self, root: &Path) -> Result<()> {
         let changes = [
             "USER appuser",

@@ -23,7 +23,8 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// `COMMITS` commits of this many partitions fill more than one segment of `__consumer_offsets`.
+/// Partition count of the topic `many`. Committing all its offsets `COMMITS` times fills more than one segment of
+/// `__consumer_offsets`.
 const PARTITIONS: i32 = 100;
 const COMMITS: i64 = 25;
 /// Error codes of a coordinator that is not available yet or is loading its groups.
@@ -84,7 +85,8 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     ))
 }
 
-/// Creates groups of both protocols: without members, with a killed static member, with offsets only, and deleted ones.
+/// Creates groups of both protocols. Some end up empty, some only store offsets, one has a static member that was
+/// killed, and one is deleted.
 fn write_first(harness: &Harness, broker: &Broker) -> Result<()> {
     create(harness, broker, "t", &["--partitions", "3"])?;
     create(harness, broker, "many", &["--partitions", &PARTITIONS.to_string()])?;
@@ -198,8 +200,8 @@ fn commit(broker: &Broker, group: &str, round: i64) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all segments of the offsets topic but the active one are compacted. Returns the base offset of the
-/// active segment.
+/// Waits until `__consumer_offsets` is compacted up to its active segment. Returns the base offset of the active
+/// segment.
 fn compacted(broker: &Broker) -> Result<i64> {
     let log_dir = broker.node().log_dirs().into_iter().next().context("no log directory")?;
     let since = Stopwatch::start();

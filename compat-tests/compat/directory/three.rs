@@ -57,8 +57,8 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     Ok(format!("{} lines of cluster state matched, and {read} files were read", written.lines().count()))
 }
 
-/// Creates partitions with changed leaders, a reassigned partition, records of every codec and of an idempotent
-/// producer, and groups of both protocols.
+/// Writes the initial data. It covers leader changes, a reassignment, every codec, an idempotent producer, and both
+/// group protocols.
 fn write_first(harness: &Harness, cluster: &mut Cluster) -> Result<()> {
     let [a, b, c] = IDS;
     create(harness, cluster, "wide", &["--partitions", "6", "--replication-factor", "3"])?;
@@ -171,7 +171,7 @@ fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
     Ok(text)
 }
 
-/// Removes eligible leaders (ELR) that are no longer replicas from a line of a topic's description.
+/// Removes former replicas from the eligible leader replicas (ELR) in a line of `kafka-topics.sh --describe` output.
 ///
 /// When a reassignment removes a replica, Apache Kafka keeps it in the ELR until the partition's next change.
 fn without_former_replicas(line: &str) -> String {

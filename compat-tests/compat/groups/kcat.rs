@@ -63,7 +63,7 @@ fn share(harness: &Harness, name: &str) -> Result<String> {
 fn wait_until_read(members: &[&Member], written: &Written) -> Result<()> {
     let read = || members.iter().map(|member| member.read()).collect::<Result<Vec<_>>>().map(|all| all.concat());
     let all = || Ok(read()?.into_iter().collect::<BTreeSet<_>>() == written.values);
-    until("all is read", all, || format!("{} of {}", read().map_or(0, |it| it.len()), written.values.len()))
+    until("all data is read", all, || format!("{} of {}", read().map_or(0, |it| it.len()), written.values.len()))
 }
 
 /// The values produced so far.

@@ -35,7 +35,7 @@ impl OwnedPartitions {
     }
 }
 
-/// Partition, first and last offset of records that a member read in one poll.
+/// The range that a member read in one poll: partition, first offset, last offset.
 pub type ReadOffsets = (i32, i64, i64);
 
 impl Member {

@@ -16,7 +16,7 @@ use crate::raw::{Connection, admin, frames};
 
 const PARTITIONS: i32 = 6;
 
-/// Assignors of the classic members, by the last word of the check's name.
+/// Assignors of the classic members, keyed by the last word of the check's name.
 const ASSIGNORS: &[(&str, &str)] = &[
     ("range", "org.apache.kafka.clients.consumer.RangeAssignor"),
     ("cooperative", "org.apache.kafka.clients.consumer.CooperativeStickyAssignor"),

@@ -84,7 +84,7 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
     for (monitor, history) in monitors.into_iter().zip(&histories) {
         ensure!(
             monitor.last() == history.committed(),
-            "{:?} was acknowledged, but {:?} is committed",
+            "the offsets {:?} were acknowledged, but OffsetFetch returned {:?}",
             history.committed(),
             monitor.last()
         );
@@ -98,7 +98,7 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
     Ok(format!("{GROUPS} groups went through {joined} generations and made {commits} commits"))
 }
 
-/// Waits while members fail at random, ends the failures, and waits until each group is stable with all its members.
+/// Lets members fail at random for `FAILURE_TIME`. Then waits until each group is stable with all its members.
 fn settle(
     address: &str,
     names: &[String],

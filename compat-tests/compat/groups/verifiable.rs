@@ -1,5 +1,5 @@
-//! VerifiableConsumers under the load of a VerifiableProducer: members join, are killed, are replaced and leave. Every
-//! record is read, committed offsets never go back, and no partition stays without an owner.
+//! Runs a group of VerifiableConsumers while a VerifiableProducer writes. Members join, are killed, are replaced and
+//! leave. Every record must be read, committed offsets must never decrease, and no partition may stay unassigned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -132,8 +132,8 @@ impl GroupTest<'_> {
         let mut ends = BTreeMap::new();
         let mut polls = 0;
         let all = || {
-            // Commits fail during a rebalance, and VerifiableConsumer commits only after reading records, so keep
-            // producing records to trigger more commits.
+            // A commit may have failed during a rebalance, and VerifiableConsumer commits again only after it reads
+            // more records. So produce a few from time to time.
             if polls % 200 == 0 {
                 let one = batch(std::iter::once(&b"one more"[..]), None, 1)?;
                 let all: Vec<(i32, &[u8])> = (0..PARTITIONS).map(|part| (part, one.as_slice())).collect();

@@ -13,7 +13,7 @@ use crate::flat::flat;
 use crate::rng::Rng;
 use crate::schema::{Schema, Schemas, plain, random};
 
-/// The codec's error for a version that it lists as valid but does not implement.
+/// The codec's error message for a version that is in `valid_versions()` but is not implemented.
 const NOT_IMPLEMENTED: &str = "specified version not supported by this message type";
 
 /// Number of random messages per schema and version.
@@ -111,8 +111,8 @@ fn plain_name(line: &str) -> String {
     }
 }
 
-/// Checks that the guards find the end of every field. A guard validates the bytes of a client's request, or of another
-/// node's response, before the message is decoded.
+/// Checks the guards (`wire::guard`), which validate the bytes of a request or response before it is decoded. A guard
+/// must accept a valid message, even with a trailing byte, and must reject a truncated one.
 pub fn guards(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let ours = advertised(harness.judged()?)?;

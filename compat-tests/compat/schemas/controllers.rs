@@ -1,6 +1,5 @@
-//! Checks the APIs of the controller listener against the schemas of all requests that Apache Kafka's controllers
-//! serve. Kafka's brokers use the newest version that both sides support, and stay fenced if that version lacks a field
-//! that they need.
+//! Checks that the controller listener serves the APIs of Apache Kafka's controllers, up to their newest versions. An
+//! older version may lack a field that Kafka's brokers need, which would leave them fenced.
 
 use anyhow::{Context, Result, bail};
 
@@ -8,7 +7,7 @@ use super::{table, versions_of};
 use crate::compat::harness::Harness;
 use crate::schema::{Schemas, Versions};
 
-/// APIs that are not served, by reason.
+/// Controller APIs that Ottla does not serve, grouped by reason.
 const MISSING: &[(&str, &[&str])] = &[
     (
         "all voters of a quorum run Ottla, and use their own messages",
@@ -34,7 +33,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
             Some(_) if is_listed => faults.push(format!("{name} is served, but listed as missing")),
             // Accept a higher minimum version: no release of Apache Kafka with KRaft controllers uses the older ones.
             Some((low, high)) if *low >= theirs.min && *high == theirs.max => {}
-            Some((low, high)) => faults.push(format!("{name} is served in {low}-{high}, Apache Kafka has {theirs:?}")),
+            Some((low, high)) => faults.push(format!("{name} has versions {low}-{high}, Apache Kafka has {theirs:?}")),
         }
     }
     if harness.judges_ottla() && !faults.is_empty() {

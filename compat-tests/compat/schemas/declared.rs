@@ -1,4 +1,4 @@
-//! Checks every message and record that Ottla declares itself, field by field, against Apache Kafka's schemas.
+//! Compares Ottla's own message and record definitions with Apache Kafka's schemas, field by field.
 
 use anyhow::{Result, bail};
 use wire::schema as ours;

@@ -45,7 +45,7 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("consumer-perf", "org.apache.kafka.tools.ConsumerPerformance", "--bootstrap-server"),
 ];
 
-/// Values that always differ: times, durations, random ids.
+/// Patterns for values that differ in every run (times, durations, random ids), each with its replacement.
 const VOLATILE: &[(&str, &str)] = &[
     (r"adminclient-\d+", "adminclient"),
     (r"TopicId: [A-Za-z0-9_-]{22}", "TopicId: ID"),

@@ -1,4 +1,4 @@
-//! Runs the tests of kgo, franz-go's client: a Go module, compiled to one test program.
+//! Runs the tests of kgo, the client package of franz-go. They are compiled into a single Go test program.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -16,12 +16,11 @@ const MODULE: &str = include_str!("kgo/go.mod");
 const SUMS: &str = include_str!("kgo/go.sum");
 const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
 
-/// Number of records that kgo's ETL (consume-transform-produce) tests process. The default of the suite is ten times as
-/// many.
+/// Number of records for kgo's ETL (consume-transform-produce) tests: a tenth of the suite's default.
 const RECORDS: &str = "50000";
 
-/// Tests with a subtest that is skipped unless an earlier test of the same process has requested the API versions. They
-/// run twice in one process, and a skip in the first run is ignored.
+/// Tests that run twice in one process. Each has a subtest that is skipped until the process has fetched the broker's
+/// API versions. The first run fetches them, so a skip in that run is ignored.
 const TWICE: &[&str] = &["TestGroupSimple"];
 
 /// Tests that authenticate with SASL. They use a separate listener.

@@ -26,8 +26,8 @@ const PACKAGE: &str = "@confluentinc/kafka-javascript@1.10.1";
 const INTEGRITY: &str =
     "sha512-KVePUBn21EqCVP9mfxzEuM3SYJHHEF7X+iiC2e43QQgDSyEaksInmCGooT3w5q+cNAdkSCrK71j0ICfqoSqZLw==";
 
-/// Options for `./configure` that need no packages beyond compilers, OpenSSL, curl, zlib, zstd and RapidJSON. Without
-/// RapidJSON, some tests are skipped.
+/// Options for `./configure`. With these, the build needs only compilers, OpenSSL, curl, zlib, zstd and RapidJSON.
+/// Without RapidJSON, some tests are skipped.
 const CONFIGURE: &[&str] =
     &["--enable-ssl", "--disable-gssapi", "--enable-curl", "--disable-lz4-ext", "--enable-zlib", "--enable-zstd"];
 /// Targets in build order. The default targets would build more than is needed.
@@ -42,23 +42,22 @@ const NO_AUTO_CREATE: &[&str] = &[
 ];
 const NO_AUTO_CREATE_WORD: &str = "noautocreate";
 
-/// Tests that log in, on a listener of their own.
+/// Tests that authenticate with SASL. They use a separate listener.
 const LOGINS: &[&str] = &["0135", "0142"];
 /// The time in milliseconds after which the clients of the login tests must re-authenticate.
 const REAUTHENTICATION_MS: &str = "3000";
 /// The configuration of a client for the listener of [`with_scram`].
 const SCRAM_CLIENT: &str = "sasl.mechanism=SCRAM-SHA-256\nsasl.username=alice\nsasl.password=secret\n";
 
-/// A patch (old text, new text) that makes the tests' error callback print errors that are not fatal, instead of
-/// failing the test.
+/// A patch (old text, new text) for the tests' error callback: non-fatal errors are logged and do not fail the test.
 const IGNORE_LOST_CONNECTIONS: (&str, &str) =
     (r#"TEST_FAIL("%s rdkafka error: %s: %s","#, r#"TEST_SAY("%s rdkafka error: %s: %s\n","#);
 
-/// File that a test reads relative to the parent of its working directory.
+/// The JSON schema of librdkafka's statistics. One test expects it in `../src`, so it is kept after the build.
 const SCHEMA: &str = "src/statistics_schema.json";
 
-/// Acceptable reasons for skipping a subtest. These reasons depend on the configuration of the broker, on a default of
-/// the library (`sasl.mechanism` is never empty), or on the group protocol in use, not on what the broker supports.
+/// Acceptable reasons for skipping a subtest: none of them means that the broker lacks a feature. They result from the
+/// broker's configuration, the group protocol in use, or a library default (`sasl.mechanism` is never empty).
 const NOT_SET_UP: &[&str] = &[
     "Test requires authorization to be setup",
     "Cluster is set up for SASL",
@@ -148,8 +147,8 @@ impl Suite for Librdkafka {
             .with("group.initial.rebalance.delay.ms", "500")
             .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .with("allow.everyone.if.no.acl.found", "true");
-        // Make the nodes, which connect as ANONYMOUS, super users: they need access before any ACLs have been loaded
-        // from the metadata log.
+        // Make ANONYMOUS a super user. The nodes connect to each other as that principal, and need access before any
+        // ACLs have been loaded from the metadata log.
         let layout = if self.needs_cluster() { layout.with("super.users", "User:ANONYMOUS") } else { layout };
         if LOGINS.contains(&check) {
             ("librdkafka-logins", with_scram(layout, login_port(self.name)))
@@ -265,8 +264,8 @@ fn write_script(path: &Path, words: &str) -> Result<()> {
     Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?)
 }
 
-/// Writes the script with which tests run Java programs of the suite. The programs are compiled here: the tests run
-/// `make` first, but it does nothing because the `java` folder exists.
+/// Compiles the suite's Java programs, and writes the `java/run-class.sh` script that launches them. The tests try to
+/// compile the programs with `make`, but that does nothing because the `java` folder already exists.
 fn link_java_programs(tests: &Path) -> Result<()> {
     let libs = jars::ensure()?.classpath();
     let programs = cached("suite-librdkafka-java", &[("source", PACKAGE)], |here| {
@@ -357,7 +356,7 @@ fn build(name: &str, replacement: Option<(&str, &str)>) -> Result<PathBuf> {
         std::fs::rename(source.join("tests/test-runner"), here.join("test-runner"))
             .context("`make` did not build test-runner")?;
         std::fs::create_dir(here.join("src"))?;
-        std::fs::rename(source.join(SCHEMA), here.join(SCHEMA)).context("the schema of statistics is missing")?;
+        std::fs::rename(source.join(SCHEMA), here.join(SCHEMA)).context("the statistics schema is missing")?;
         std::fs::remove_dir_all(here.join("package")).context("cannot remove librdkafka's sources")
     })?;
     Ok(dir.join("test-runner"))

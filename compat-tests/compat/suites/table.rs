@@ -1,7 +1,7 @@
 //! The list of a suite's tests, one per line, with the expected outcomes.
 //!
-//! The format is `VERDICT SECONDS TEST [REASON]`; the seconds are the time limit of the test. If a test starts to pass,
-//! its verdict is changed to `pass`.
+//! The format is `VERDICT SECONDS TEST [REASON]`, where SECONDS is the test's time limit. When a `not-yet` test starts
+//! to pass, change its verdict to `pass`.
 
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ fn row(line: &'static str) -> Result<Row> {
         "not-yet" => Verdict::NotYet,
         "kafka-fails" => Verdict::KafkaFails,
         "no-broker" => Verdict::NoBroker,
-        other => bail!("`{other}` is none of pass, long, racy, not-yet, kafka-fails, no-broker"),
+        other => bail!("`{other}` is not one of pass, long, racy, not-yet, kafka-fails, no-broker"),
     };
     let needs_reason = matches!(verdict, Verdict::Racy | Verdict::NotYet | Verdict::KafkaFails);
     let is_valid = verdict == Verdict::Long || needs_reason != reason.is_empty();

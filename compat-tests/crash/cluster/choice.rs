@@ -48,7 +48,7 @@ impl Act {
     }
 
     /// # Errors
-    /// There is no act with this name.
+    /// `text` is not a valid value for `--act`.
     pub fn read(text: &str) -> Result<Self> {
         Self::TURNS
             .into_iter()

@@ -16,8 +16,8 @@ use crate::raw::{Connection, frames, records};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const WAIT_MS: i32 = 300;
-/// Time without a record after which the consumer looks for another leader, as clients do after
-/// `metadata.max.age.ms`.
+/// The consumer looks up the leader again after this long without a record, much as clients refresh their metadata
+/// after `metadata.max.age.ms`.
 const LEADER_CHECK: Duration = Duration::from_secs(2);
 /// The error codes that a leader change can cause. The consumer retries after these.
 const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];
@@ -91,7 +91,8 @@ fn fetched(mut response: Bytes) -> Result<Option<(i64, Bytes)>> {
     }
 }
 
-/// Verifies and adds records. Each partition has one producer, whose records are numbered.
+/// Verifies the fetched records and appends their checksums to `consumed`. Each partition has a single producer, which
+/// numbers its records, so each record's number must equal its offset.
 fn add_records(partition: i32, consumed: &mut Vec<u32>, bytes: &[u8]) -> Result<()> {
     for (offset, value) in records(bytes)? {
         let next = i64::try_from(consumed.len())?;
@@ -104,7 +105,7 @@ fn add_records(partition: i32, consumed: &mut Vec<u32>, bytes: &[u8]) -> Result<
         }
         let text = String::from_utf8_lossy(value.get(..40).unwrap_or(&value)).into_owned();
         if !text.starts_with(&format!("{partition}:{next}:")) {
-            bail!("at offset {next} there is {text:?}: a record is lost, duplicated or moved");
+            bail!("unexpected value {text:?} at offset {next}: a record was lost, duplicated or moved");
         }
         consumed.push(crc32c::crc32c(&value));
     }

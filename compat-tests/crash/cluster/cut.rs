@@ -1,4 +1,4 @@
-//! A round in which the network is cut between two nodes, or around one node.
+//! A round with a network partition: two nodes are cut off from each other, or one node from all others.
 
 use anyhow::{Context, Result};
 

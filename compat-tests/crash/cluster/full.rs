@@ -59,8 +59,8 @@ impl Drop for SmallDisk {
 }
 
 impl Cluster<'_> {
-    /// Fills the disk of node 1 under load, and frees the space again. The node must exit with a failure status. If
-    /// it stayed alive in the metadata without a log directory, it would lead no partition and serve no client.
+    /// Fills the disk of node 1 under load, then frees the space and restarts the node. The full disk must make the
+    /// node exit with status 1. Otherwise it would be listed as a live broker although it cannot serve any partition.
     pub fn full_round(&mut self) -> Result<String> {
         let target = self.choose_node(1)?;
         let id = target.id;
@@ -71,7 +71,7 @@ impl Cluster<'_> {
         disk.fill()?;
         let removed = self.wait_without(id, at, &event)?;
         let ended = self.nodes.process(id)?.wait(ENDS);
-        let ended = ended.with_context(|| format!("{event}, and still runs after {} s", ENDS.as_secs()))?;
+        let ended = ended.with_context(|| format!("{event}, but still runs after {} s", ENDS.as_secs()))?;
         ensure!(ended.code() == Some(1), "{event}, and exited with {ended} instead of status 1");
         let mut summary = format!("{event}:");
         summary += &self.measure_outage("full disk", &target, at)?;

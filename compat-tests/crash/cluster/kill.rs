@@ -60,7 +60,7 @@ impl Cluster<'_> {
             ))
     }
 
-    /// Waits until every client gets responses without this node, and the node has left every ISR. Returns the time
+    /// Waits until every client gets responses again and the failed node `id` has left every ISR. Returns the time
     /// since `at`.
     pub fn wait_without(&self, id: i32, at: Duration, event: &str) -> Result<Duration> {
         self.wait_for_responses(at, event)?;

@@ -23,7 +23,7 @@ pub struct Links {
     delay: Duration,
     bytes_per_second: u64,
     since: Stopwatch,
-    /// Time until which each link is busy sending the bytes that it has accepted.
+    /// For each link, the time at which it will have sent all its queued bytes.
     busy: Mutex<BTreeMap<(i32, i32), Duration>>,
 }
 
@@ -38,8 +38,8 @@ impl Links {
         pause::until(Stopwatch::start(), self.delay * 2);
     }
 
-    /// Forwards one direction of a connection, until the sender closes it and all bytes have arrived, or the receiver
-    /// closes it.
+    /// Forwards one direction of a connection until either side closes it. If the sender closes it, the bytes in flight
+    /// are still delivered.
     pub fn forward(&self, direction: (i32, i32), mut from: &TcpStream, mut to: &TcpStream) {
         let (sender, receiver) = sync_channel::<(Duration, Vec<u8>)>(MAX_IN_FLIGHT);
         thread::scope(|scope| {

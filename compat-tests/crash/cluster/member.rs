@@ -22,7 +22,8 @@ use crate::raw::{Connection, admin};
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Session timeout, longer than any injected outage.
 const SESSION_MS: i32 = 45_000;
-/// Retriable error codes: the coordinator is loading, unknown or moving, or too few replicas are in sync.
+/// Retriable error codes: the request timed out, the coordinator is loading, unavailable or has moved, or too few
+/// replicas are in sync.
 const RETRIABLE: [i16; 7] = [7, 14, 15, 16, 19, 20, 56];
 /// Error codes after which the member joins again.
 const REJOIN: [i16; 3] = [22, 25, 27];
@@ -38,7 +39,7 @@ pub struct Member {
     acknowledged: i64,
     /// Number of times that the member has joined.
     pub joins: u64,
-    /// True if a stale committed offset is tolerated temporarily. In Apache Kafka, a new coordinator loads only the
+    /// True if OffsetFetch may return a stale offset for a while. In Apache Kafka, a new coordinator loads only the
     /// records below its high watermark, which lags until the followers have fetched.
     pub allows_stale_reads: bool,
 }
@@ -83,7 +84,7 @@ impl Member {
     }
 
     /// Commits until the coordinator changes or the test is over. Returns a description of the fault if an acknowledged
-    /// offset is lost, or on an unexpected error code.
+    /// commit is lost or the coordinator returns an unexpected error code.
     fn with_coordinator(
         &mut self,
         run: &TestRun,

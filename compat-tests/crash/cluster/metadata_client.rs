@@ -13,7 +13,7 @@ use crate::raw::{Connection, admin};
 
 /// Request timeout, after which the next node is tried. A paused node accepts connections but never responds.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Time limit for a new topic to get a leader that responds, on a busy machine.
+/// Time limit for the leaders of a new topic to respond. It is generous, because the machine may be busy.
 const SERVED: Duration = Duration::from_secs(60);
 
 /// A connection to one node, kept while that node responds.

@@ -1,7 +1,7 @@
-//! A proxy network between the nodes, which can be cut.
+//! TCP proxies between the nodes, used to simulate network partitions ("cuts").
 //!
-//! A cut is silent, as if a cable were pulled: connections are neither refused nor closed. (Unlike with a pulled
-//! cable, new connections are accepted.) Delayed bytes arrive when the network is restored.
+//! A cut is silent: connections stay open and new ones are accepted, but no bytes get through. The proxy holds the
+//! bytes back until the network is restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -49,7 +49,7 @@ impl Network {
         Ok(proxy_port)
     }
 
-    /// Sets the process id of a node, which identifies the node's connections.
+    /// Records the process id of a node, so that the proxy can find out which node opened a connection.
     pub fn register_process(&self, node: i32, process: u32) {
         lock(&self.processes).insert(node, process);
     }

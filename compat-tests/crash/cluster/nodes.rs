@@ -1,4 +1,4 @@
-//! Three brokers that can be killed, shut down, paused and restarted. Either each is also a controller, or they share a
+//! Three brokers that can be killed, shut down, paused and restarted. They either run in combined mode or share a
 //! dedicated controller (Apache Kafka or Ottla).
 
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ pub struct Server {
 #[derive(Debug)]
 pub struct Nodes {
     servers: Vec<Server>,
-    /// Controllers without a broker; they start first and run until the end.
+    /// Dedicated controllers. They start before the brokers and run until the test ends.
     controllers: Vec<Server>,
     network: Option<Arc<Network>>,
 }
@@ -57,7 +57,8 @@ impl Nodes {
         Self::with_network(kind, dir, keys, (Some(Arc::new(Network::of(links))), false))
     }
 
-    /// Does the same as [`Nodes::new`], with a network between the nodes that can be cut. Clients connect directly.
+    /// Does the same as [`Nodes::new`], but connects the nodes through proxies that can simulate network partitions.
+    /// Clients connect directly.
     ///
     /// # Errors
     /// The same as for [`Nodes::new`].
@@ -65,8 +66,8 @@ impl Nodes {
         Self::with_network(kind, dir, keys, (Some(Arc::default()), true))
     }
 
-    /// Creates one broker for each entry of `brokers`, with the ids 1, 2, ..., and one controller without a broker. If
-    /// `is_secure`, the connections between the nodes are encrypted, and the nodes log in to each other.
+    /// Creates one broker for each entry of `brokers`, with the ids 1, 2, ..., and one dedicated controller. If
+    /// `is_secure`, the nodes connect to each other over SASL_SSL.
     ///
     /// # Errors
     /// The same as for [`Nodes::new`].
@@ -261,7 +262,7 @@ impl Nodes {
     }
 }
 
-/// Adds the configuration that every cluster of three has, and then `keys`.
+/// Adds the default settings of a three-node test cluster, and `keys`, which override the defaults.
 fn with_keys(layout: Layout, keys: &[(&str, &str)]) -> Layout {
     let usual = [
         ("default.replication.factor", "3"),

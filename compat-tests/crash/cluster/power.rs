@@ -17,12 +17,13 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 use crate::rng::Rng;
 
-/// Flushes every record before it is acknowledged. Only then is a record sure to survive a power cut of all nodes.
+/// Broker setting that flushes every record before it is acknowledged. Only then is a record sure to survive a power
+/// cut of all nodes.
 const SYNCED: (&str, &str) = ("log.flush.interval.messages", "1");
 const KEY: &str = "retention.ms";
 
-/// Runs rounds that cut the power of a truncated follower, of one node, and of all nodes. If `plan.act` is set, runs
-/// only that kind of round.
+/// Runs three kinds of rounds, which cut the power to a follower that has just truncated its log, to one node, or to
+/// all nodes. If `plan.act` is set, runs only that kind of round.
 ///
 /// # Errors
 /// A record or offset is lost, duplicated or moved, or a partition does not become available again.
@@ -56,7 +57,8 @@ pub fn disks(nodes: &Nodes, rng: &mut Rng) -> Result<BTreeMap<i32, Disk>> {
     nodes.ids().into_iter().map(|id| Ok((id, Disk::new(kind, &nodes.log_dir(id)?, rng)?))).collect()
 }
 
-/// Gives the test topic small segments, so that they roll often. Rolled segments are flushed and active ones are not.
+/// Gives the test topic small segments, so that they roll often. Only rolled segments are flushed by default, so a
+/// power cut then hits a log that is partly on disk.
 ///
 /// # Errors
 /// The request is rejected.
@@ -131,7 +133,7 @@ impl Cluster<'_> {
             self.nodes.cut_power(controller, self.disks.get(&controller).context("no disk")?)?;
             let later = Duration::from_millis(self.rng.below(1500));
             pause::until(Stopwatch::start(), later);
-            summary += &format!(", of the active controller {} ms earlier", ms(later));
+            summary += &format!(", starting with the active controller {} ms before the others", ms(later));
         }
         for id in &left {
             self.nodes.process(*id)?.pause();

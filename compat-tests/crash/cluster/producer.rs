@@ -1,5 +1,5 @@
-//! An idempotent producer of one partition with acks=all. It handles leader changes, and resends unacknowledged batches
-//! in order.
+//! An idempotent producer that writes to one partition with acks=all. It handles leader changes, and resends
+//! unacknowledged batches in order.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,12 +20,12 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// Error codes that are retried: the leader has changed, too few replicas are in sync, or the request has timed out.
 const RETRIABLE: [i16; 10] = [3, 5, 6, 7, 8, 19, 20, 56, 74, 75];
 
-/// Produces until the test run wants no more records and every record sent has been acknowledged.
+/// Produces until [`TestRun::no_more_records`] is called, then waits for the outstanding acknowledgements.
 pub fn run(run: &TestRun, load: &mut Load, timeline: &Timeline, mut rng: Rng) {
     let mut metadata_client = MetadataClient::new(run, load.number);
     while run.wants_records() || load.pending() > 0 {
         let before = load.acknowledged();
-        // Retry after an error. Only a fault, such as an unexpected error code, ends the test (`load.fault`).
+        // Retry after an error. Only an unexpected error code, which is recorded in `load.fault`, fails the test.
         let ended = with_leader(run, load, timeline, &mut rng, &mut metadata_client);
         if ended.is_err() && load.acknowledged() == before {
             metadata_client.skip_node();

@@ -21,7 +21,7 @@ pub fn compare(nodes: &Nodes, topics: &[(&str, i32)]) -> Result<u64> {
             let bytes = log(&first.1.join(&partition))?;
             for (id, dir) in others {
                 compare_logs(&bytes, &log(&dir.join(&partition))?)
-                    .with_context(|| format!("{partition} of node {} against node {id}", first.0))?;
+                    .with_context(|| format!("while comparing {partition} on nodes {} and {id}", first.0))?;
             }
             batches += split_batches(&bytes).count() as u64;
         }

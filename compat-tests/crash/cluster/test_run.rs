@@ -65,7 +65,7 @@ impl TestRun {
         while !attempt()? {
             if self.is_over() {
                 let since = since_over.get_or_insert_with(Stopwatch::start);
-                ensure!(since.left_of(TIMEOUT).is_some(), "no leader has served the rest of the log in {TIMEOUT:?}");
+                ensure!(since.left_of(TIMEOUT).is_some(), "could not read to the end of the log within {TIMEOUT:?}");
             }
             pause::short();
         }

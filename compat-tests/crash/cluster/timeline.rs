@@ -1,4 +1,4 @@
-//! Times of requests and responses for one partition; they show how long it was unavailable.
+//! Records request and response times, to measure how long a partition was unavailable.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -49,15 +49,16 @@ impl Timeline {
         self.exchanges().push(Exchange { sent, received });
     }
 
-    /// Returns the time from `at` to the first response to a request that was sent later, or `None` if there is none
-    /// yet.
+    /// Returns how long after `at` the first response arrived, or `None` if none has yet. Ignores requests sent before
+    /// `at`.
     pub fn first_response(&self, at: Duration) -> Option<Duration> {
         let exchanges = self.exchanges();
         let first = exchanges.iter().filter(|exchange| exchange.sent >= at).map(|exchange| exchange.received).min()?;
         Some(first.saturating_sub(at))
     }
 
-    /// Returns the longest gap between responses that overlaps `from..to`. Time before `from` is not counted.
+    /// Returns the longest time without a response in `from..to`. A gap that extends past `to` counts up to the next
+    /// response, if one has arrived.
     pub fn longest_gap(&self, from: Duration, to: Duration) -> Duration {
         let (mut last, mut longest) = (from, Duration::ZERO);
         for received in self.exchanges().iter().map(|exchange| exchange.received).filter(|received| *received >= from) {

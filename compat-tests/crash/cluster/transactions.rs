@@ -1,4 +1,4 @@
-//! Transactions during failures of nodes: producers that commit, abort, crash and are fenced, and consumers of both
+//! Runs transactions while nodes fail. Producers commit, abort, crash and get fenced, and consumers read at both
 //! isolation levels. Afterwards the whole history is verified.
 
 mod client;
@@ -27,7 +27,7 @@ use producer::Producer;
 
 const TOPIC: &str = "transactional";
 const PARTITIONS: i32 = 4;
-/// Topic whose offsets are committed in transactions. Nothing is read from it.
+/// Topic that the producers pretend to consume: they commit offsets for it in their transactions, but never read it.
 const INPUT: &str = super::TOPIC;
 const PRODUCERS: usize = 6;
 /// Time limit for a request, and for all open transactions to end.

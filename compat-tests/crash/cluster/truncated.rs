@@ -1,5 +1,5 @@
-//! A follower that has truncated its log loses power soon afterwards, while its recovery point may still lie in the
-//! truncated part.
+//! A follower that has truncated its log loses power soon afterwards, when its checkpointed recovery point may still be
+//! above the truncation offset.
 
 use std::path::Path;
 use std::time::Duration;
@@ -25,8 +25,8 @@ const CUT: i32 = 1;
 const OTHER: i32 = 2;
 /// Small records that only [`CUT`] receives, and later truncates: number of batches, and records in each.
 const SURPLUS: (usize, usize) = (20, 500);
-/// Large records that follow the truncation: number of batches, and bytes of each record. They fill many segments, at
-/// offsets far below the old log end offset.
+/// Large records produced after the truncation: number of single-record batches, and record size in bytes. They fill
+/// many segments, at offsets far below the old log end offset.
 const LATER: (usize, usize) = (200, 8_000);
 const CONFIGS: [(&str, &str); 2] = [("internal.segment.bytes", "49152"), ("min.insync.replicas", "1")];
 /// Runs rounds, each with its own topic.
@@ -115,8 +115,8 @@ fn create(connection: &mut Connection, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// Produces batches of `size` one-byte records or, if `size` exceeds 1,000, of one record of `size` bytes. Returns the
-/// log end offset.
+/// Produces batches, and returns the log end offset. If `size` exceeds 1,000, each batch holds one record of `size`
+/// bytes. Otherwise it holds `size` one-byte records.
 fn produce(connection: &mut Connection, topic: &str, acks: i16, (batches, size): (usize, usize)) -> Result<i64> {
     let values = if size > 1000 { vec![vec![7; size]] } else { vec![vec![1]; size] };
     let mut end = 0;

@@ -1,5 +1,5 @@
-//! Topics that are created, altered and deleted until a power cut. Changes that the controller has acknowledged must
-//! be kept.
+//! Creates, alters and deletes topics until the power is cut. Changes that the controller has acknowledged must be
+//! kept.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +23,7 @@ pub struct TopicChanges {
     /// Existing topics, and the configuration value of each.
     topics: BTreeMap<String, u64>,
     deleted: Vec<String>,
-    /// Topic of the request in flight, if any. Both its old and its new state are valid.
+    /// Topic of the request in flight, if any. After a power cut, that request may or may not have taken effect.
     pending: Option<String>,
     pub acknowledged: u64,
 }

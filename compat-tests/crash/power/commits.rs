@@ -1,5 +1,5 @@
-//! Commits offsets until a power cut. The surviving offset must have been sent, and must not be older than the last
-//! one known to be on disk.
+//! Commits offsets until a power cut. After the restart, the committed offset must lie between the last one known to be
+//! on disk and the last one sent.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -51,8 +51,8 @@ impl Commits {
         self.synced = self.acknowledged;
     }
 
-    /// Compares the committed offset with the sent ones. The coordinator has just loaded that offset from disk, so it
-    /// must survive later power cuts.
+    /// Verifies the committed offset after a restart. Then marks that offset as synced, because the coordinator has
+    /// just loaded it from disk.
     ///
     /// # Errors
     /// The offset was never sent, or is older than one that was on disk.

@@ -19,11 +19,14 @@ const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 const SHUTDOWN: &str = "use Fcntl; sysopen(my $dir, $ARGV[0], O_RDONLY) or die \"open: $!\\n\"; \
                         my $flag = pack('L', 2); ioctl($dir, 0x8004587d, $flag) or die \"ioctl: $!\\n\";";
 
-/// Mount options for ext4. The journal is committed only every ten minutes, so that few writes reach the disk by
-/// chance. With `auto_da_alloc` (the default), ext4 writes a file's data before a rename that replaces another file,
-/// which hides a missing sync. `nodelalloc` writes the data of all files with each journal commit. `data=writeback`
-/// together with `nodelalloc` is left out: after a power cut, a segment could contain blocks of deleted files, which
-/// the broker cannot tell from the segment's own data.
+/// Sets of mount options for ext4. Each mount picks one at random.
+///
+/// - `commit=600` commits the journal only every ten minutes, so that few unsynced writes reach the disk.
+/// - `noauto_da_alloc` stops ext4 from flushing a file that is renamed over another. That flush hides a missing sync.
+/// - `nodelalloc` writes the data of all files with each journal commit.
+///
+/// No set combines `data=writeback` with `nodelalloc`: after a power cut, a segment could contain blocks of deleted
+/// files, which the broker cannot tell from the segment's own data.
 const EXT4: [&str; 4] = [
     "commit=600,data=ordered,noauto_da_alloc",
     "commit=600,data=writeback,noauto_da_alloc",
@@ -115,7 +118,7 @@ impl Disk {
         Ok(rustix::fs::syncfs(std::fs::File::open(&self.at)?)?)
     }
 
-    /// Cuts the power: unsynced data that were not written back by chance are lost.
+    /// Cuts the power: unsynced data is lost, unless the kernel happens to have written it back.
     ///
     /// # Errors
     /// The kernel rejects the shutdown of the file system.

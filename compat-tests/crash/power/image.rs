@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 
 /// Clean shutdown file: with it, the next start skips recovery and trusts the files as they are.
 const MARKER: &str = ".kafka_cleanshutdown";
-/// The metadata log's directory. It is not compared, because it is recovered from its own journal.
+/// The metadata log's directory. It is not compared, because the node recovers that log from the Raft journal.
 const METADATA: &str = "__cluster_metadata-0";
 
 /// Length and checksum of each file, by its path in the directory.
@@ -41,7 +41,7 @@ impl Image {
     /// Compares the files that are left after a power cut with this image.
     ///
     /// # Errors
-    /// Files have changed; the error names one file of each kind.
+    /// Files have changed; the error names one file per extension.
     pub fn verify_unchanged(&self, dir: &Path) -> Result<()> {
         let Self(now) = Self::of(dir)?;
         let changed = self.0.iter().filter(|(path, was)| now.get(*path) != Some(*was));

@@ -16,8 +16,8 @@ const PRODUCERS: usize = 3;
 
 /// A topic that is flushed after every record: each acknowledged record is on disk.
 pub const SYNCED: Workload = Workload { topic: "synced", partitions: PARTITIONS, max_batch: 20, make: raw };
-/// A topic with the default flush policy: it is flushed when a segment rolls, and during a controlled shutdown. The
-/// records that survive a power cut are a prefix of the acknowledged ones.
+/// A topic with the default flush policy: it is flushed when a segment rolls, and during a controlled shutdown. A power
+/// cut may lose acknowledged records, but only from the end of the log.
 pub const PLAIN: Workload = Workload { topic: "plain", partitions: PARTITIONS, max_batch: 20, make: raw };
 
 /// Small segments, because most bugs show only after segments have rolled.

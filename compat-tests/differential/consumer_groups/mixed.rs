@@ -1,4 +1,4 @@
-//! Members of the classic and the consumer protocol in one group, which is upgraded and downgraded online.
+//! Groups that mix members of the classic and consumer protocols, including online upgrade and downgrade.
 
 use anyhow::Result;
 use bytes::Bytes;

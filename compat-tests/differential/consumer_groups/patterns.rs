@@ -1,4 +1,5 @@
-//! Subscriptions by regular expression: resolved by the coordinator, or rejected with the messages of RE2/J.
+//! Subscriptions by regular expression. The coordinator resolves valid expressions to topics. It rejects invalid ones
+//! with the error messages of RE2/J, the regex library that Apache Kafka uses.
 
 use anyhow::Result;
 use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
@@ -135,7 +136,7 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     send(client, "a second member joins with the same pattern", &by(joins(group, "b", &[]), pattern))?;
     send(client, "a third member joins with a topic name", &joins(group, "c", &[TOPIC]))?;
     describe(client, "a pattern and a name", group)?;
-    // A new expression is not resolved until ten seconds after the last resolution, so `d` gets no partitions yet.
+    // The coordinator waits ten seconds between resolutions, so the new expression of member `d` stays unresolved.
     send(client, "a fourth member joins with a new pattern", &by(joins(group, "d", &[]), "consumed"))?;
     send(client, "still no partitions", &heartbeat(group, "d", 4))?;
     describe(client, "two patterns, one unresolved", group)?;

@@ -13,7 +13,7 @@ use super::requests::{
 };
 use crate::kit::{Broker, Layout};
 
-/// Configures short timeouts.
+/// Allows short session timeouts, limits groups to two members, and checks for expired offsets every 100 ms.
 pub fn layout(layout: Layout) -> Layout {
     layout
         .with("group.min.session.timeout.ms", "100")
@@ -48,8 +48,8 @@ fn synced(group: &str, member: &str, generation: i32, assignments: &[&str]) -> S
     with_protocol(sync(group, member, generation, assignments), "consumer", "range")
 }
 
-/// Creates a stable group with one member. The member uses JoinGroup v3, which takes a single request. Later versions
-/// take two, and the empty group could be deleted between them. Returns the member id.
+/// Creates a stable group with one member, and returns the member id. Uses JoinGroup v3 to join in a single request.
+/// Later versions need two requests, and the coordinator could delete the still empty group between them.
 fn stable_group_of_one(client: &mut Client, group: &str, session: i32, rebalance: i32) -> Result<String> {
     let joined = client.call(3, &within(group, "", session, rebalance))?;
     let member = joined.member_id.to_string();
@@ -114,8 +114,8 @@ fn one_silent_member(client: &mut Client) -> Result<()> {
 
 /// A member's session is still valid, but the member does not rejoin within the rebalance timeout.
 fn missed_rebalance(client: &mut Client) -> Result<()> {
-    // Use a rebalance timeout of 3 s, so that the requests below finish before it expires a second time. A second
-    // expiry would also remove the second member, which never sends SyncGroup.
+    // The rebalance timeout also limits the wait for SyncGroup, which the second member never sends. Use 3 s, so that
+    // the requests below finish before that member is removed too.
     let group = "late";
     let first = &stable_group_of_one(client, group, 30_000, 3_000)?;
     let second = client.call(9, &within(group, "", 30_000, 3_000))?.member_id;

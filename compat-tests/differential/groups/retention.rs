@@ -59,7 +59,7 @@ fn stable_group_of_one(client: &mut Client, group: &str) -> Result<String> {
 
 /// Waits until the offsets of a group have expired. Meanwhile the member of the group "working" sends heartbeats.
 fn wait_until_expired(client: &mut Client, group: &str, working: &str) -> Result<()> {
-    wait_seconds(client, &format!("{group} has no offsets"), 120, |client| {
+    wait_seconds(client, &format!("the offsets of {group} to expire"), 120, |client| {
         client.call(4, &heartbeat("working", working, 1))?;
         let response = client.call(8, &fetch(group, None))?;
         let mut topics = response.groups.iter().flat_map(|group| &group.topics);

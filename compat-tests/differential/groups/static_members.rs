@@ -45,8 +45,8 @@ fn stable(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Returns the generation in which `stable` first joins with this JoinGroup version. The member for each earlier
-/// version bumped the generation twice: by joining and by leaving.
+/// Returns the generation that the member in `stable` gets when it first joins with this JoinGroup version. All
+/// versions share one group, and each bumps the generation twice: its member joins, then leaves.
 fn first_generation(version: i16) -> i32 {
     2 * i32::from(version - 5) + 1
 }

@@ -15,12 +15,12 @@ use crate::kit::cluster::IDS;
 use crate::kit::{Cluster, Kind, Layout, Stopwatch};
 use crate::pause;
 
-/// `offsets.commit.timeout.ms`: a commit that is not replicated by then gets an error.
+/// `offsets.commit.timeout.ms`: a commit fails if it is not replicated within this time.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time limit in milliseconds for Ottla to respond to a request that writes nothing.
 const MAX_READ_MS: u128 = 100;
 
-/// Configures timeouts so that a paused broker stays in the ISR for longer than a commit waits.
+/// Configures timeouts so that offset commits time out before a paused broker is removed from the ISR.
 pub fn layout(layout: Layout) -> Layout {
     layout
         .with("offsets.commit.timeout.ms", &COMMIT_TIMEOUT.as_millis().to_string())

@@ -9,7 +9,7 @@ use crate::schema::{Field, FieldType, NUMBERED_INT, Schema, Value};
 pub const TOPIC: &str = "costly";
 /// The group that the requests name. It has members and many committed offsets.
 pub const GROUP: &str = "costly";
-/// Maximum number of array elements in a request, minus a few for the enclosing arrays.
+/// Ottla's limit on the number of array elements in a request, minus a few for the enclosing arrays.
 const ENTRIES: usize = 250_000 - 10;
 const UNKNOWN: &str = "no-such-####";
 /// Maximum length of a string in a request.
@@ -49,7 +49,7 @@ pub struct Fill<'a> {
     /// True if the array's elements have different names, most of which do not exist. Otherwise all elements name the
     /// same existing entity.
     pub distinct: bool,
-    /// Fields with special values, by path; `Topics[]` sets each element.
+    /// Values that override the generated ones, by field path. A path that ends in `[]` sets each element of an array.
     pub sets: &'a [(&'a str, Value)],
     pub long_strings: Option<LongStrings>,
     pub topic_id: Uuid,
@@ -62,7 +62,7 @@ pub fn arrays(schema: &Schema, version: i16) -> Vec<String> {
     found
 }
 
-/// Returns true if a path leads into the elements of an array.
+/// Returns true if `path` names a field nested in the elements of `array`.
 pub fn is_inside(path: &str, array: &str) -> bool {
     path.strip_prefix(array).is_some_and(|rest| rest.starts_with('.'))
 }

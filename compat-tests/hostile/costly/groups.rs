@@ -1,5 +1,5 @@
-//! Groups with large descriptions: many committed offsets, a member with large metadata, and a member with many
-//! subscriptions.
+//! Groups that are expensive to query: they have many committed offsets, a member with large metadata, and a member
+//! with many subscriptions.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;

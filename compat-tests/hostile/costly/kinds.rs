@@ -10,8 +10,8 @@ use crate::schema::{Copies, Schema, Schemas, Value};
 pub const CONSUMERS: &str = "costly-consumers";
 /// Number of requests in a burst, for APIs whose requests have no array.
 const BURST: usize = 2000;
-/// APIs that a quick run sends with long strings: Fetch, and those with a group id or a transactional id outside an
-/// array.
+/// Keys of the APIs that `--quick` tests with long strings: Fetch, and APIs with a top-level group id or transactional
+/// id.
 const QUICK_APIS: [i16; 11] = [0, 1, 8, 9, 11, 13, 14, 24, 28, 47, 68];
 
 /// Frames that are sent at once, and the number of responses to expect.
@@ -42,7 +42,7 @@ struct Form {
     sets: Vec<(&'static str, Value)>,
 }
 
-/// Returns all kinds for a broker that advertises these APIs and versions.
+/// Returns the hand-written kinds of request, plus a generated one for each advertised API.
 ///
 /// # Errors
 /// Kafka's schemas are missing.
@@ -71,8 +71,8 @@ pub fn all(advertised: &[(i16, i16, i16)], node_id: i32) -> Result<Vec<Kind>> {
     Ok(kinds)
 }
 
-/// Returns kinds that combine the longest strings with the longest arrays, for each API whose requests have an array.
-/// A quick run covers only the innermost arrays of [`QUICK_APIS`].
+/// Returns kinds of request that combine the longest strings with the longest arrays, for each API whose requests have
+/// an array. A quick run covers only the innermost arrays of [`QUICK_APIS`].
 ///
 /// # Errors
 /// Kafka's schemas are missing.
@@ -106,15 +106,16 @@ fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_
         let is_innermost = !paths.iter().any(|other| fill::is_inside(other, path));
         if has_strings && (is_innermost || !is_quick) {
             let form = |length, distinct| Form { path: path.clone(), length, distinct, sets: usual(key) };
-            // Try three array lengths: the maximum (written as 0), which Ottla rejects if the request has a long
-            // string; 2,000, which it accepts with one long string; and 1,000, which it accepts with two.
+            // The longer a request's strings, the fewer array elements Ottla accepts. Try the maximum (written as 0),
+            // which is rejected. Then try 2,000 and 1,000, which are accepted with one and two long strings
+            // respectively.
             forms.extend([form(0, true), form(2_000, true), form(1_000, false)]);
         }
     }
     forms
 }
 
-/// Returns a Metadata request with auto topic creation.
+/// Returns a Metadata request that tries to auto-create 20,000 topics.
 ///
 /// # Errors
 /// The broker does not advertise Metadata.
@@ -156,7 +157,8 @@ fn by_hand(node_id: i32) -> Vec<ByHand> {
     ]
 }
 
-/// Returns the field values that make an API's requests valid, and keep them from deleting what other kinds need.
+/// Returns the field overrides for an API. They make its requests valid, and protect the topics, groups and offsets
+/// that later checks need.
 fn usual(key: i16) -> Vec<(&'static str, Value)> {
     let text = |text: &str| Value::Text(text.to_owned());
     match key {

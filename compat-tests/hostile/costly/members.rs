@@ -26,8 +26,9 @@ pub enum Subscriptions {
     Expressions,
 }
 
-/// Lets `count` members join `group` in the cluster of the broker at `address`. Then creates a topic, which makes the
-/// coordinator resolve the subscriptions again, and lets each member fetch its assignment once. Returns the duration.
+/// Adds `count` members to `group`, using `address` as the bootstrap server. Then creates a topic, so that the
+/// coordinator resolves the subscriptions again. Finally, sends one more heartbeat per member to get its assignment.
+/// Returns the total time taken.
 ///
 /// # Errors
 /// A member is rejected.

@@ -104,7 +104,7 @@ impl Nodes {
         Connection::open(&self.running.values().next().context("no node is running")?.address())
     }
 
-    /// Returns the topic id, and the partitions according to one of the nodes.
+    /// Returns the topic id and the state of each partition, as reported by one of the nodes.
     ///
     /// # Errors
     /// The topic is unknown.

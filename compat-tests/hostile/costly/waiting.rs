@@ -1,4 +1,5 @@
-//! Fetches that wait forever, alongside an idle consumer. The broker must not answer that consumer's fetches early.
+//! Fills the fetch purgatory with requests that never complete, and runs an idle consumer alongside them. That
+//! consumer's fetches must still wait for data instead of returning at once.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,7 +45,7 @@ pub fn run(addresses: &[String], frames: &[Vec<u8>], idle_partitions: &[i32]) ->
 /// Sends 512 copies of the frame, and keeps the connections open until `stop` is set.
 ///
 /// # Errors
-/// The broker does not listen.
+/// A connection to the broker cannot be opened.
 fn wait(address: &str, frame: &[u8], stop: &AtomicBool) -> Result<()> {
     let mut held = Vec::new();
     for _ in 0..CONNECTIONS {

@@ -39,7 +39,7 @@ impl<M: CoordinatorShard> Backlog<M> {
         self.busy.load(Ordering::Acquire)
     }
 
-    /// Adds a job. Returns true if no thread processes the queue; the caller must then start one.
+    /// Adds a job. Returns true if no thread is draining the queue; the caller must then start one.
     pub(super) fn put(&self, job: Job<M>) -> bool {
         let mut jobs = self.jobs.lock();
         jobs.push_back(job);

@@ -31,8 +31,8 @@ use super::shard::{CoordinatorShard, ShardEffect};
 use super::writer::{WriteError, Writer};
 use crate::partition::Partition;
 
-/// Maximum wait for the state machine's lock before a request is queued in the backlog instead. Decisions on the
-/// network threads take microseconds.
+/// Maximum wait for the state machine's lock before a request is queued in the backlog instead. Cheap decisions hold
+/// the lock for only microseconds, so a longer wait suggests that an expensive one is running.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The reply of a coordinator, or the error of the request.
@@ -58,7 +58,8 @@ pub struct Coordinator<M: CoordinatorShard> {
     resigned: AtomicBool,
     /// Notified when the next deadline moves earlier, when the coordinator has to load again, and when it resigns.
     wakeup: Notify,
-    /// Notified when the high watermark advances. Parked on the partition only while there are uncommitted records.
+    /// Notified when the high watermark advances. Registered with the partition only while there are uncommitted
+    /// records.
     committed: Arc<Notify>,
 }
 
@@ -70,7 +71,7 @@ pub(super) struct Core<M: CoordinatorShard> {
     waiting: BTreeMap<u64, oneshot::Sender<CoordinatorResult<M>>>,
     /// The request being processed, and its reply if already known: most replies are immediate and need no channel.
     current: Option<(u64, Option<CoordinatorResult<M>>)>,
-    /// True while `committed` is parked on the partition.
+    /// True while `Coordinator::committed` is registered with the partition.
     parked: bool,
     /// Time of the next check for replies that have waited too long for their commit.
     timeout_check_at: Option<Timestamp>,
@@ -130,13 +131,13 @@ impl<M: CoordinatorShard> Coordinator<M> {
         &self.partition
     }
 
-    /// Reads the partition up to its end and starts to serve; the state machine gets the events of `first` before any
+    /// Reads the partition up to its end and starts serving. The events returned by `first` are processed before any
     /// request. Returns false if the partition cannot be read or the leadership has ended. Blocks on the disk.
     ///
     /// Records of earlier leaders above the high watermark are replayed too (`CoordinatorLoaderImpl`), so that offsets
     /// can still be fetched while the ISR is below its minimum and nothing can be committed. These records could be
-    /// lost if this leader fails, so `Machine::record_scope` determines which replies and commands wait until the
-    /// records are committed.
+    /// lost if this leader fails, so replies and commands that depend on them wait until they are committed (see
+    /// `Machine::record_scope`). Read-only queries do not wait.
     pub(super) fn load(self: &Arc<Self>, first: impl FnOnce() -> Vec<M::Event>) -> bool {
         let begun = clock::monotonic();
         let loaded =
@@ -214,7 +215,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Returns true once the leadership has ended. The partition enters its next leader epoch some time before the
+    /// Returns true once the leadership has ended. Also checks the partition's leader epoch, which changes before the
     /// metadata publisher calls [`Coordinator::resign`].
     pub(super) fn has_resigned(&self) -> bool {
         self.resigned.load(Ordering::Acquire) || self.partition.leader_epoch() != self.epoch
@@ -223,7 +224,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// Returns the partition's high watermark, or 0 once the leadership has ended. A follower's high watermark must not
     /// release any reply: the new leader may have other records at the offsets that this coordinator wrote.
     fn high_watermark(&self) -> Offset {
-        // Read the offset before checking the leadership, which could otherwise end between the two steps.
+        // Check the leadership after reading the offset, to be sure that the offset was read as the leader.
         let high_watermark = self.partition.log().high_watermark();
         if self.has_resigned() { Offset(0) } else { high_watermark }
     }
@@ -250,7 +251,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 let runner = this.clone();
                 if host::task::background(move || runner.run_backlog()).await.is_err() {
                     this.backlog.clear();
-                    this.reload(&mut this.core.lock(), "a decision panicked");
+                    this.reload(&mut this.core.lock(), "a panic occurred while processing an event");
                 }
             }));
         }
@@ -304,8 +305,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Reloads the partition, because the log and the state machine may have diverged. The outcome of pending requests
-    /// is unknown.
+    /// Reloads the partition, because the log and the state machine may have diverged. Pending requests fail with
+    /// NOT_COORDINATOR, although their records may have been written.
     fn reload(&self, core: &mut Core<M>, reason: &str) {
         let partition = &self.partition.id;
         tracing::warn!(%partition, reason, "reloading the coordinator's partition");
@@ -352,7 +353,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             (false, false) => {
                 self.partition.delayed_produces.park(&self.committed);
                 core.parked = true;
-                // Check the high watermark again, because an advance just before parking sent no notification.
+                // Check the high watermark again, because an advance just before subscribing sent no notification.
                 self.on_committed(core);
             }
             _ => {}
@@ -431,8 +432,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
 
     /// Processes all deadlines that have passed. Blocks; other events are processed in between.
     ///
-    /// While requests are queued, the deadlines are queued behind them: a heartbeat that arrived in time counts, even if
-    /// it has to wait for a long decision.
+    /// While requests are queued, the deadlines are queued behind them. This keeps a member's session from expiring
+    /// while its heartbeat is waiting in the queue.
     fn process_deadlines(self: &Arc<Self>) {
         loop {
             let mut core = self.core.lock();
@@ -449,8 +450,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Processes the deadlines up to `until`, the time at which they were queued. Heartbeats that arrived since may still
-    /// be in the queue, so later deadlines are queued again.
+    /// Processes the deadlines that were due at `until`, when this job was queued. Later deadlines are left to the
+    /// timer, because heartbeats that would extend them may still be in the queue.
     fn process_queued_deadlines(self: &Arc<Self>, until: Timestamp) {
         loop {
             let mut core = self.core.lock();
@@ -529,7 +530,7 @@ impl<M: CoordinatorShard> Core<M> {
     }
 }
 
-/// Translates an error of the log for clients of a coordinator (`CoordinatorOperationExceptionHelper`).
+/// Maps a failed write's error to the one that the client gets (`CoordinatorOperationExceptionHelper`).
 fn client_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::NotEnoughReplicas | ErrorCode::RequestTimedOut => {

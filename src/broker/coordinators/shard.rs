@@ -22,7 +22,7 @@ pub struct EncodedRecord<'a> {
 pub enum ShardEffect<M: CoordinatorShard> {
     /// A reply to the request with this token.
     Reply(u64, M::Reply),
-    /// Work outside of the state machine, whose result returns as an event.
+    /// Work outside of the state machine, whose result is fed back as an event.
     Command(M::Command),
 }
 
@@ -34,7 +34,7 @@ pub trait CoordinatorShard:
     type Request: Send + 'static;
     /// The replies to requests.
     type Reply: Send + 'static;
-    /// Work that takes long or needs other nodes.
+    /// Work that is slow or involves other nodes.
     type Command: Send + 'static;
     /// The services that commands use, shared by all coordinators of the topic.
     type Services: Send + Sync + 'static;
@@ -54,7 +54,8 @@ pub trait CoordinatorShard:
     /// Translates an effect for the runtime.
     fn shard_effect(effect: Self::Effect) -> ShardEffect<Self>;
 
-    /// Returns true if an effect is a reply. Replies time out; commands wait until their records are committed.
+    /// Returns true if an effect is a reply. A reply can time out while waiting for its records to be committed; a
+    /// command cannot.
     fn is_reply(effect: &Self::Effect) -> bool;
 
     /// Runs a command concurrently with the state machine. The returned event is its result, if it has one. `epoch` is

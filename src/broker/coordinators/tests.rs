@@ -263,7 +263,7 @@ async fn a_write_that_is_not_replicated_times_out_and_does_not_block_reads() {
 }
 
 #[tokio::test]
-async fn the_high_watermark_of_another_leader_acknowledges_no_write() {
+async fn a_pending_write_is_not_acknowledged_after_becoming_a_follower() {
     let dir = tempfile::tempdir().unwrap();
     let partition = partition(dir.path(), &[1, 2]);
     let coordinator = start(&partition, runtime(&Gate::default()), false);
@@ -327,7 +327,7 @@ async fn the_result_of_a_command_returns_as_an_event() {
 }
 
 #[tokio::test]
-async fn replies_and_commands_wait_for_the_commit_of_records_of_an_earlier_leader() {
+async fn replies_and_commands_wait_until_the_loaded_records_are_committed() {
     let dir = tempfile::tempdir().unwrap();
     let partition = partition(dir.path(), &[1, 2]);
     let first = start(&partition, runtime_with(&Gate::default(), 20), false);

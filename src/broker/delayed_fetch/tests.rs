@@ -35,7 +35,7 @@ impl Case {
         self.fetches.on_new_records(&self.log);
     }
 
-    /// Tells `fetch` that it has read its partition `at` to the log end offset, with space left for `room` more bytes.
+    /// Simulates a read of the partition at index `at` up to the log end offset, leaving space for `room` more bytes.
     fn plan(&self, fetch: &DelayedFetch, at: usize, room: usize) {
         fetch.record_read(at, self.log.end_offset(), false, room);
     }
@@ -64,7 +64,7 @@ fn a_fetch_is_woken_when_all_partitions_together_have_enough() {
 }
 
 #[test]
-fn a_partition_counts_no_more_than_fits_into_the_response() {
+fn only_bytes_that_fit_into_the_response_count_towards_min_bytes() {
     let case = Case::new(1 << 20);
     let fetch = DelayedFetch::new(FetchIsolation::LogEnd, 1);
     case.fetches.park(&fetch, 0);

@@ -44,8 +44,8 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // The first fetch after connecting or after an interruption does not wait for records. It establishes the fetch
-        // session. A later long poll can then be interrupted by replacing that session.
+        // The first fetch after connecting or after an interruption does not wait for records, so that a fetch session
+        // is established quickly. The session is needed to interrupt later long polls without reconnecting.
         let is_short = connection.is_none() || is_interrupted;
         let step = async {
             if connection.is_none() {
@@ -207,7 +207,8 @@ impl LeaderFetcher {
         self.fetcher.lock().update(key, epoch, start, |follower| follower.appended(end, last_epoch, high_watermark));
     }
 
-    /// Fetches the start and end offset of the leader's log, and truncates or restarts the follower's log accordingly.
+    /// Fetches the start and end offset of the leader's log, and truncates the follower's log to match. If the follower
+    /// is behind the leader's log start offset, its log is emptied and starts at that offset.
     async fn fetch_leader_offsets(
         &self,
         node: &Node,

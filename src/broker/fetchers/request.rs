@@ -11,8 +11,8 @@ use replication::follower::{FetchRequestData, PartitionRequest, PartitionRespons
 use crate::node::Node;
 use crate::text::topic_name;
 
-/// Returns the Fetch request. Its maximum wait is at most `ready_ms`, the time until a partition that is backing off
-/// can be fetched again.
+/// Returns the Fetch request. `ready_ms` caps its `max_wait_ms`, so that the fetch returns by the time another
+/// partition's backoff ends.
 pub fn fetch(node: &Node, request: &FetchRequestData, ready_ms: Option<i64>) -> FetchRequest {
     let config = node.config();
     let replication = &config.replication;

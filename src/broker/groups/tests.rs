@@ -84,7 +84,7 @@ async fn deleting_a_topic_while_the_coordinator_loads_deletes_the_committed_offs
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_offset_fetch_that_waits_too_long_for_a_commit_returns_an_error_that_all_consumers_retry() {
+async fn an_offset_fetch_that_times_out_returns_not_coordinator() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[("offsets.commit.timeout.ms", "50"), ("replica.lag.time.max.ms", "60000")]).await;
     let (node, address) = (node(&running).clone(), running.addresses()[0]);

@@ -22,8 +22,8 @@ use crate::node::{FileSlice, Node};
 use crate::text::topic_name;
 use crate::transactions::{PendingTransactionReply, client_error};
 
-/// Timeout for a batched request from another broker. Without it, one transaction waiting for its state change to be
-/// replicated would hold up the others in the request.
+/// How long a batched request from another broker waits for the coordinator's results. Without this limit, one
+/// transaction waiting for its state change to be replicated would hold up the others in the request.
 const MAX_BATCH_WAIT: Duration = Duration::from_secs(1);
 
 /// The result of each partition of one transaction.
@@ -92,7 +92,7 @@ impl Node {
             return Pending::Rejected(partitions.into_iter().map(|at| (at, error)).collect());
         }
         let denied: BTreeSet<TopicName> = match rights {
-            // Deny internal topics too: clients must use AddOffsetsToTxn to add a group's offsets partition.
+            // Deny internal topics too: a client can add a `__consumer_offsets` partition only with AddOffsetsToTxn.
             Some(rights) => {
                 let topics: BTreeSet<&TopicName> = partitions.iter().map(|at| &at.topic).collect();
                 let is_denied = |it: &&TopicName| it.is_internal() || !rights.topic(AclOperation::Write, it);

@@ -1,6 +1,6 @@
-//! AlterConfigs v0 to v2 and IncrementalAlterConfigs v0 to v1 (KIP-133, KIP-339). This broker runs the checks that must
-//! be done locally, and forwards the resources that pass to the controller (`ConfigAdminManager`). Dynamic
-//! configurations are in effect when the response is sent.
+//! AlterConfigs v0 to v2 and IncrementalAlterConfigs v0 to v1 (KIP-133, KIP-339). This broker first runs the checks
+//! that the controller cannot, then forwards the valid resources to the controller (`ConfigAdminManager`). Dynamic
+//! configurations take effect before the response is sent.
 
 use config::{NodeConfig, Settings};
 use controller::{ConfigChange, altered_configs};
@@ -144,7 +144,7 @@ impl Node {
         if let Err(error) = config::validate_broker_configs(&node, &configs, per_broker) {
             return Some(ConfigError(error.code, Some(error.message)));
         }
-        // Security configs cannot be set cluster-wide.
+        // Skip the TLS and SASL check for cluster-wide defaults: security configs can only be set per broker.
         if !per_broker {
             return None;
         }

@@ -90,7 +90,7 @@ pub fn subscriptions(image: &Image) -> Vec<Subscription> {
         let subscription =
             Subscription::new(list("metrics"), interval_ms.unwrap_or(DEFAULT_INTERVAL_MS), &list("match"));
         subscription
-            .inspect_err(|entry| tracing::warn!(entry, "a client metrics subscription has an invalid pattern"))
+            .inspect_err(|entry| tracing::warn!(entry, "ignoring a client metrics subscription: invalid pattern"))
             .ok()
     };
     resources.filter_map(subscription).collect()

@@ -82,7 +82,8 @@ impl Node {
         let watcher = Arc::new(Notify::new());
         delayed.iter().for_each(|delayed| delayed.partition.delayed_deletes.park(&watcher));
         let check = || {
-            // Keep only the deletions that must still wait. `watcher` is already registered, so no change is missed.
+            // Keep only the deletions that must still wait. `watcher` was registered before the first check, so no
+            // wakeup is lost.
             delayed.retain(|DelayedDelete { at, partition, target_offset }| {
                 let low_watermark = self
                     .led_partition(partition.topic_id, partition.id.partition)

@@ -50,8 +50,8 @@ impl Handle<DescribeClientQuotasRequest> for Node {
 
 /// The entities to describe.
 struct Filter {
-    /// The types that an entity must have, each with the name to match: an exact name, the default name (`None`), or
-    /// any name.
+    /// The required entity types (`user`, `client-id` or `ip`). Each matches an exact name, the default entity
+    /// (`Name(None)`), or any name.
     types: BTreeMap<String, Match>,
     /// True if an entity must have no other types.
     is_strict: bool,

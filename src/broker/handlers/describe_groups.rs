@@ -41,9 +41,9 @@ impl Handle<DescribeGroupsRequest> for Node {
                 if operations && description.error_code == 0 {
                     description.authorized_operations = rights.operations(ResourceType::Group, &description.group_id);
                 }
-                // Add the group's history (an Ottla extension) if requested, but not for "Dead" groups. A consumer
-                // protocol group appears as dead here, and describing it requires permission to describe its topics,
-                // which this handler does not check.
+                // Add the rebalance history (an Ottla extension) if requested. Skip "Dead" groups, because this API
+                // also reports KIP-848 groups as "Dead". To see such a group, a client needs Describe permission on the
+                // group's topics, and this handler does not check that.
                 if wants_history && description.error_code == 0 && description.group_state != *"Dead" {
                     node.add_history(&description.group_id, &rights, &mut description.unknown_tagged_fields).await;
                 }

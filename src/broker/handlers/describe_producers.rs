@@ -27,8 +27,8 @@ impl Handle<DescribeProducersRequest> for Node {
         for topic in request.topics {
             let name_check = TopicName::check(&topic.name);
             let is_authorized = name_check.is_err() || rights.topic(AclOperation::Read, &topic.name);
-            // Apache Kafka answers a partition as often as it is requested. Do that only for short requests: a
-            // partition may have many producers, so duplicates in a long request could make the response huge.
+            // Apache Kafka repeats duplicate partitions in the response. If the request is long, drop the duplicates to
+            // limit the response size: a partition may have many producers.
             let (is_short, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
             let indexes = topic.partition_indexes.iter().filter(|index| is_short || seen.insert(**index));
             let mut metrics = None;

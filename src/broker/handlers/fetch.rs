@@ -16,15 +16,15 @@ use crate::admission::LONG_REQUEST_ENTRIES;
 use crate::node::{FileSlice, Node};
 use crate::read::{FetchParams, FetchPartition, FetchResult, Reader};
 
-/// How long to hold a response with less than `min_bytes` when the limit on delayed fetches is reached. Without this
-/// delay, the client would fetch again at once.
+/// Response delay for a fetch that should wait for `min_bytes` but finds the fetch purgatory full. Without this delay,
+/// the client would fetch again at once.
 const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 
 impl Handle<FetchRequest> for Node {
     async fn handle(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
-        // Move large fetches off the network thread. The size is taken from the fetch session, because an incremental
-        // request lists only some of the partitions. Fetches of authorized followers are never moved: that could delay
-        // acks=all writes.
+        // Move fetches with many partitions off the network thread. Count the partitions in the fetch session, because
+        // an incremental request lists only some of them. Never move an authorized follower's fetch: it could queue
+        // behind other expensive requests and delay acks=all writes.
         let is_follower = replica_of(&request) >= 0 && self.may_replicate(context);
         let is_long = !is_follower && self.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
@@ -125,8 +125,8 @@ impl Node {
             let is_replaced = || session_id != 0 && !node.sessions.has(session_id);
             let mut fetched = node.read_when_ready(&partitions, &params, is_replaced).await;
             drop(permit);
-            // A topic whose id is unknown by now was deleted while the fetch was parked, so report it as a deleted
-            // topic, with UNKNOWN_TOPIC_OR_PARTITION.
+            // An unknown topic id here means that the topic was deleted while the fetch was parked. Report
+            // UNKNOWN_TOPIC_OR_PARTITION instead of UNKNOWN_TOPIC_ID.
             fetched.replace_unknown_topic_ids(|_| ErrorCode::UnknownTopicOrPartition);
             node.fetch_response(&context, &session, follower >= 0, fetched)
         }))

@@ -80,8 +80,8 @@ fn reject_type(context: &Context, request: &FindCoordinatorRequest) -> FindCoord
 }
 
 impl Node {
-    /// Returns the coordinator of a key. All keys of a request share `tried_creation`, so that the controller is asked
-    /// only once for an internal topic that cannot be created.
+    /// Returns the coordinator of a key. All keys of a request share `tried_creation`, so that the request makes at
+    /// most one attempt to create the internal topic.
     async fn coordinator(
         &self,
         context: &Context,
@@ -110,7 +110,7 @@ impl Node {
             && !std::mem::replace(tried_creation, true)
             && let Err(error) = self.auto_create(&TopicName::from(topic)).await
         {
-            tracing::warn!(%error, "{topic} cannot be created; its coordinators are not available without it");
+            tracing::warn!(%error, "cannot create {topic}; responding with COORDINATOR_NOT_AVAILABLE");
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         let leader = leader_for(&self.published().image, topic, key);

@@ -1,5 +1,5 @@
-//! JoinGroup v0 to v9: a member joins a classic group, and waits until the rebalance is complete (KIP-62, KIP-345,
-//! KIP-394).
+//! JoinGroup v0 to v9: a member joins a classic group, and waits for the join phase of the rebalance to end (KIP-62,
+//! KIP-345, KIP-394).
 
 use bytes::Bytes;
 use groups::{JoinGroupResult, Protocol, Request, Response};

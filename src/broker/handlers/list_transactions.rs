@@ -31,9 +31,9 @@ const STATES: [&str; 8] = [
 /// The maximum size of a compiled regular expression, in bytes.
 const REGEX_SIZE_LIMIT: usize = 1 << 20;
 
-/// The syntax that starts a potentially large character class, or combines two. Building a class may take kilobytes of
-/// memory, and milliseconds if it is case-insensitive. Classes are built before [`REGEX_SIZE_LIMIT`] is checked, so
-/// they need a limit of their own.
+/// Regex tokens that start a potentially large character class or combine two classes. Building a class can take
+/// kilobytes of memory, and a case-insensitive class can take milliseconds. [`REGEX_SIZE_LIMIT`] is checked only after
+/// the classes are built, so their number is limited separately.
 const CLASS_SYNTAX: [&str; 8] = ["[", r"\p", r"\P", r"\w", r"\W", "&&", "--", "~~"];
 
 /// The maximum number of occurrences of [`CLASS_SYNTAX`] in a regular expression.
@@ -122,7 +122,7 @@ impl Filter {
     }
 }
 
-/// Compiles an expression that matches whole ids.
+/// Compiles a regular expression, anchored so that it must match the whole transactional id.
 fn compile(pattern: &str) -> Option<Regex> {
     let mut flags = pattern.split("(?").skip(1).flat_map(|rest| rest.chars().take_while(char::is_ascii_alphabetic));
     let max_classes = if flags.any(|flag| flag == 'i') { MAX_CLASSES_IGNORING_CASE } else { MAX_CLASSES };

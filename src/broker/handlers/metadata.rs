@@ -170,7 +170,7 @@ fn unknown_topic(name: Option<&TopicName>, id: TopicId, error: ErrorCode) -> Met
 }
 
 impl Node {
-    /// Describes topics that are not in the image. With `create` they are created first.
+    /// Describes topics that are not in the image. If `create` is true, tries to create them first.
     async fn describe_missing(
         &self,
         names: Vec<TopicName>,

@@ -53,15 +53,15 @@ impl Handle<OffsetCommit> for Node {
             if missing.is_empty() {
                 return OffsetCommitResponse::default().with_topics(committed);
             }
-            // Append the coordinator's results, so that unknown and unauthorized partitions come first.
+            // List unknown and unauthorized partitions first, followed by the coordinator's results.
             missing.extend(committed);
             merge_topics(missing)
         })
     }
 }
 
-/// Returns the topics and partitions that exist and that the client may read, both in the request's format and in the
-/// coordinator's. Error entries for all others are added to `missing`.
+/// Selects the partitions that exist and that the client may read. Returns them in two formats: the request's and the
+/// coordinator's. Adds error entries for all other partitions to `missing`.
 pub(super) fn existing_topics(
     image: &Image,
     rights: &Authorization,
@@ -159,7 +159,7 @@ pub(super) fn merge_topics(topics: Vec<OffsetCommitResponseTopic>) -> OffsetComm
     OffsetCommitResponse::default().with_topics(merged.into_values().collect())
 }
 
-/// The response entry of a topic, with its id or its name as in the request.
+/// Creates the response entry of a topic. Identifies the topic by id or by name, whichever the request used.
 fn topic_entry(name: TopicName, id: uuid::Uuid, by_id: bool) -> OffsetCommitResponseTopic {
     match by_id {
         true => OffsetCommitResponseTopic::default().with_topic_id(id),

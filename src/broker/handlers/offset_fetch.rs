@@ -70,7 +70,7 @@ fn single_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
 /// The request for one group, sent to its coordinator.
 struct GroupFetch {
     group: GroupId,
-    /// The requested topics, for the response if the whole group has an error; `None` for all offsets.
+    /// The requested topics, or `None` for all topics. Kept because v1 reports a group-level error on each partition.
     requested: Option<Vec<OffsetFetchRequestTopics>>,
     unknown: Vec<OffsetFetchResponseTopics>,
     pending: PendingGroupReply,

@@ -364,8 +364,9 @@ fn are_distinct<T: Ord>(mut all: Vec<T>) -> bool {
     all.is_sorted_by(|a, b| a < b)
 }
 
-/// Returns true if the error response includes the log start offset. It is omitted for errors that concern the records
-/// as a whole (`ReplicaManager.appendRecordsToLeader`, `ProduceRequest.validateRecords`).
+/// Returns true if the error response includes the log start offset. As in Kafka, the offset is omitted if the record
+/// set as a whole is rejected, for example as corrupt or too large (`ReplicaManager.appendRecordsToLeader`,
+/// `ProduceRequest.validateRecords`).
 fn has_log_start_offset(error: &ValidationError, records: &[u8]) -> bool {
     let whole = [
         ErrorCode::CorruptMessage,
@@ -386,9 +387,9 @@ fn is_one_batch(records: &[u8]) -> bool {
     end_of(0).is_some_and(|end| records.get(16) == Some(&2) && end_of(end).is_none())
 }
 
-/// Returns true if the first batch of any partition is transactional. Fails if it first finds a batch header with an
-/// invalid length or magic; the caller then rejects the whole request (`RequestUtils.hasTransactionalRecords`,
-/// `ByteBufferLogInputStream`).
+/// Returns true if the first batch of any partition is transactional. Checks the partitions in order, up to the first
+/// match. Fails on a batch header with an invalid length or magic; the caller then rejects the whole request
+/// (`RequestUtils.hasTransactionalRecords`, `ByteBufferLogInputStream`).
 fn has_transactional(request: &ProduceRequest) -> Result<bool, BatchError> {
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     for records in partitions.filter_map(|partition| partition.records.as_deref()) {

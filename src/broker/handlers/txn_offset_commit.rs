@@ -93,7 +93,7 @@ impl Node {
     }
 }
 
-/// Converts a topic to the form of OffsetCommit, which has the same fields.
+/// Converts a topic to its OffsetCommit equivalent, which has the same fields.
 fn offset_commit_topic(topic: TxnOffsetCommitRequestTopic) -> OffsetCommitRequestTopic {
     let partitions = topic.partitions.into_iter().map(|partition| {
         OffsetCommitRequestPartition::default()

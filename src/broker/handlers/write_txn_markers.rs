@@ -1,5 +1,5 @@
-//! WriteTxnMarkers v1 and v2: ends transactions on partitions that this broker leads, for their transaction coordinator
-//! or for an administrator (KIP-98, KIP-664). Responds when the ISR has replicated the markers.
+//! WriteTxnMarkers v1 and v2: ends transactions on partitions that this broker leads (KIP-98, KIP-664). The request
+//! comes from a transaction coordinator or an administrator. Responds when the ISR has replicated the markers.
 //!
 //! Markers for `__consumer_offsets` go through the group coordinator of the partition, which applies or drops the
 //! offsets of the transaction.
@@ -130,7 +130,7 @@ fn reject(request: &WriteTxnMarkersRequest, error: ErrorCode) -> WriteTxnMarkers
     WriteTxnMarkersResponse { markers: markers.collect(), ..Default::default() }
 }
 
-/// Returns the control batch with a marker (`MemoryRecords.withEndTransactionMarker`).
+/// Builds the control batch that holds a commit or abort marker (`MemoryRecords.withEndTransactionMarker`).
 fn control_batch(marker: &WritableTxnMarker, now: Timestamp) -> Result<Validated, BatchError> {
     let end = EndTransactionMarker {
         commit: marker.transaction_result,

@@ -62,7 +62,7 @@ impl Case {
         case
     }
 
-    /// Applies the partition's newest registration, as the metadata publisher does.
+    /// Applies a new partition epoch and ISR, as the metadata publisher does.
     fn apply_metadata(&self, partition_epoch: i32, isr: &[i32]) {
         let leadership = PartitionLeadership {
             leader_epoch: LeaderEpoch(LEADER_EPOCH),

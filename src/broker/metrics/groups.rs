@@ -20,8 +20,8 @@ use crate::text::topic_name;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The ListOffsets timestamp that requests the latest offset.
 const LATEST: i64 = -1;
-/// Size limit for the group metrics in one scrape. Clients choose the number and the names of groups, and a single
-/// committed offset adds lines for all partitions of its topic.
+/// Size limit for the group metrics in one scrape. Without it, clients could make a scrape arbitrarily large: they can
+/// create many groups with long names, and one committed offset adds lines for every partition of its topic.
 const MAX_BYTES: usize = 64 << 20;
 /// Maximum length of a metrics line in bytes, excluding the group and topic names.
 const LINE_BYTES: usize = 110;

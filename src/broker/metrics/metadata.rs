@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::rates::Rates;
 
-/// Counts the unclean elections while this node is the active controller. Dropping it ends the task.
+/// Counts the unclean elections while this node is the active controller. Stops counting when dropped.
 pub struct UncleanElections {
     count: Arc<Counter>,
     _task: Worker,

@@ -1,4 +1,4 @@
-//! Changes to the log of a follower: append, truncate, restart.
+//! Changes to the log of a follower: append, truncate, and start over at a new offset.
 
 use model::{LeaderEpoch, Offset, Timestamp};
 use storage::log::{AppendError, ReadError, StorageError};
@@ -75,8 +75,8 @@ impl Partition {
         self.while_following(epoch, || Ok(self.log().truncate_to(offset, now).map(drop)?))
     }
 
-    /// Deletes all records and restarts the log at `offset`, below which the leader of `epoch` has no records
-    /// (`truncateFullyAndStartAt`).
+    /// Deletes all records and restarts the log at `offset` (`truncateFullyAndStartAt`). Used when the leader has no
+    /// records below `offset`.
     ///
     /// # Errors
     /// The leader epoch has changed, or the disk failed.

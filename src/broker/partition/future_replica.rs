@@ -90,9 +90,9 @@ impl Partition {
         ended
     }
 
-    /// Replaces the current log with the future one (`maybeReplaceCurrentWithFutureReplica`); `swap` does it on disk.
-    /// Appends, truncations and deletions are blocked meanwhile, and the few missing records are copied first. Returns
-    /// false if too many are missing, or if the move was cancelled.
+    /// Replaces the current log with the future one (`maybeReplaceCurrentWithFutureReplica`). Copies the remaining
+    /// records, then calls `swap` to rename the directories. Appends, truncations and deletions are blocked throughout.
+    /// Returns false if too many records remain, or if the move was cancelled.
     ///
     /// # Errors
     /// See [`ReplaceLogError`].

@@ -1,4 +1,4 @@
-//! Replica queries (candidates for fetches from followers, low watermark, ISR, throttling), and DeleteRecords.
+//! Replica queries (preferred read replica candidates, low watermark, ISR, throttling), and DeleteRecords.
 
 use std::sync::atomic::Ordering;
 

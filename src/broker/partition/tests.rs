@@ -126,7 +126,7 @@ fn every_advance_of_the_high_watermark_wakes_parked_requests() {
 }
 
 #[test]
-fn a_fetch_with_another_leader_epoch_does_not_advance_the_follower() {
+fn a_fetch_with_another_leader_epoch_does_not_advance_the_high_watermark() {
     let case = Case::new();
     case.append();
     assert_eq!(case.fetch_in(2, 1), Err(ErrorCode::FencedLeaderEpoch));

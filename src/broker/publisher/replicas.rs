@@ -137,8 +137,9 @@ impl Node {
         }
     }
 
-    /// Makes the replica a leader or a follower. For a follower, returns the partition to add to the fetchers. Before
-    /// this broker has registered, it leads nothing: the metadata still shows its previous broker epoch.
+    /// Makes the replica a leader or a follower. For a follower, returns the partition to add to the fetchers. Until
+    /// this broker has registered, it leads nothing: any leadership in the metadata belongs to its previous
+    /// incarnation.
     fn apply_role(&self, partition: &Arc<Partition>, registered: &PartitionRegistration) -> Option<FollowerPartition> {
         let (leader, epoch) = (registered.leader, registered.leader_epoch);
         if leader != self.id() || self.epoch() == BrokerEpoch(-1) {
@@ -171,8 +172,9 @@ impl Node {
         self.config().replication.lag_time_max_ms
     }
 
-    /// Deletes the logs of deleted topics, so that new topics can reuse their names. The partitions stay until the new
-    /// image is published: without them, requests for a topic in the old image would fail with KAFKA_STORAGE_ERROR.
+    /// Deletes the logs of deleted topics, so that new topics can reuse their names. The entries in `self.partitions`
+    /// are kept until the new image is published. Otherwise a request could find the topic in the old image, find no
+    /// replica, and fail with KAFKA_STORAGE_ERROR.
     pub(super) fn delete_logs(&self, before: &Image, image: &Image, delta: &Delta) {
         let is_gone = |id: &&TopicId| image.topic_by_id(**id).is_none();
         for topic in delta.topics.keys().filter(is_gone).filter_map(|id| before.topic_by_id(*id)) {
@@ -227,7 +229,7 @@ impl Node {
             return;
         }
         if let Err(error) = self.logs.delete(&partition) {
-            warn!(%partition, %error, "the log of a deleted partition cannot be deleted");
+            warn!(%partition, %error, "failed to delete the log of a removed replica");
         }
     }
 }

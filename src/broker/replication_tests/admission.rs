@@ -1,4 +1,4 @@
-//! Which requests wait for admission while large requests of clients are being handled.
+//! Tests of admission control: which requests must queue while the broker handles large client requests.
 
 use std::future::{pending, ready};
 use std::sync::Arc;

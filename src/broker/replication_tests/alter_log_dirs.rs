@@ -66,7 +66,7 @@ impl Pair {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_moves_back_and_forth_under_load_without_losing_records() {
+async fn a_leader_moves_between_log_dirs_under_load_without_losing_records() {
     let (_root, dirs) = two_log_dirs();
     let pair = Pair::with(&[("min.insync.replicas", "1")], [&[("log.dirs", &dirs), CHUNK], &[]]).await;
     let partition = pair.replica(&pair.leader);

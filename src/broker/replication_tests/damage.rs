@@ -1,5 +1,5 @@
-//! Damaged records fail only the fetches that read them. Failed directories and panics of essential tasks stop the
-//! node.
+//! Damaged records fail only the fetches that read them. The node stops if an essential task panics, if the metadata
+//! log directory or all log directories fail, or if a failed directory cannot be reported to the controller.
 
 use std::os::unix::fs::FileExt;
 

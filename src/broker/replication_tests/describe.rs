@@ -33,7 +33,7 @@ async fn an_invalid_topic_name_is_not_echoed_in_every_partitions_error_message()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_partition_of_a_cursor_applies_only_to_its_topic() {
+async fn a_cursors_partition_index_does_not_apply_to_later_topics() {
     let pair = Pair::start("1").await;
     let topics =
         ["absent", TOPIC].map(|name| TopicRequest::default().with_name(StrBytes::from_static_str(name).into()));

@@ -67,7 +67,7 @@ fn has_records(data: &PartitionData) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_consumer_is_sent_to_the_follower_in_its_rack() {
+async fn a_consumer_is_redirected_to_the_follower_in_its_rack() {
     let pair = pair().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
     let redirected = pair.fetch(&pair.leader, Fetch { wait_ms: 20_000, from: 0, ..FETCH }).await;
@@ -238,7 +238,7 @@ async fn a_new_leader_returns_no_offsets_above_its_high_watermark() {
     };
     assert_eq!(offset(5, -1, -1).await, (ErrorCode::OffsetNotAvailable, -1), "the latest offset should be withheld");
     assert_eq!(offset(4, -1, -1).await, (ErrorCode::LeaderNotAvailable, -1), "v4 should get the older error code");
-    assert_eq!(offset(5, -1, 2).await, (ErrorCode::OffsetNotAvailable, -1), "an unmatched timestamp should fail");
+    assert_eq!(offset(5, -1, 2).await, (ErrorCode::OffsetNotAvailable, -1), "a lookup with no match should fail");
     assert_eq!(offset(5, -1, -2).await, (ErrorCode::None, 0), "the earliest offset should be available");
     assert_eq!(offset(5, -1, 1).await, (ErrorCode::None, 0), "a committed record should be found by timestamp");
     assert_eq!(offset(5, 2, -1).await, (ErrorCode::None, 2), "a replica should get the log end offset");

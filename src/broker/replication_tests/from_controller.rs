@@ -1,4 +1,4 @@
-//! What a broker takes from the controller: client quotas, defaults for new topics, and producer ids.
+//! Brokers get client quotas, defaults for new topics, and producer ids from the controller.
 
 use kafka_protocol::messages::AlterClientQuotasRequest;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};

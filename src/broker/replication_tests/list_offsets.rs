@@ -1,4 +1,4 @@
-//! A long ListOffsets request takes turns with other expensive requests.
+//! A ListOffsets request with many partitions yields, so that it does not hold up other expensive requests.
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! New partitions are fetched at once, while the fetch for the leader's other partitions is pending.
+//! A follower fetches a new partition at once, even if its previous fetch is still parked on the leader.
 
 use controller::{CreatePartitions, NewPartitions};
 use metadata::Record;

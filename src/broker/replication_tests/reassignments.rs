@@ -1,4 +1,4 @@
-//! Reassigned replicas are deleted from their old broker at once, and may be assigned to it again.
+//! When a partition is moved off a broker, the broker deletes its replica at once. The partition can be moved back.
 
 use controller::{AlterReassignments, ReassignedPartition};
 use model::TopicPartition;

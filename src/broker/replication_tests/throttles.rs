@@ -1,4 +1,4 @@
-//! Throttled replicas that lag are copied slowly, and all other replicas at full speed (KIP-73).
+//! Replication throttles slow down only replicas that are both listed as throttled and out of sync (KIP-73).
 
 use controller::{ConfigChange, IncrementalAlterConfigs};
 use metadata::{ConfigResource, ResourceType};
@@ -10,7 +10,7 @@ const BATCHES: i64 = 15;
 const RATE: &str = "100000";
 
 impl Pair {
-    /// Sets a dynamic configuration of all brokers.
+    /// Sets the cluster-wide default of a dynamic broker config.
     pub(super) async fn set(&self, key: &str, value: &str) {
         let change = ConfigChange { name: key.into(), operation: 0, value: Some(value.into()) };
         let resource = ConfigResource::new(ResourceType::BROKER, "");

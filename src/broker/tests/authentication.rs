@@ -52,7 +52,7 @@ async fn brokers(connection: &mut Connection) -> io::Result<usize> {
     Ok(connection.call(&MetadataRequest::default(), deadline).await?.brokers.len())
 }
 
-/// Sends a frame with a request, and returns the response frame without its length prefix.
+/// Sends a request frame, and returns the response frame without its length prefix.
 async fn exchange(requests: &client::RequestSender, responses: &mut client::ResponseReceiver, frame: &[u8]) -> Bytes {
     requests.send(frame).await.unwrap();
     responses.next().await.unwrap()
@@ -63,7 +63,7 @@ fn frame<R: Request>(version: i16, request: &R) -> Bytes {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_users_with_the_right_password_get_in() {
+async fn only_users_with_the_right_password_can_log_in() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir, &[]).await;
     let address = node.addresses()[0];
@@ -151,7 +151,7 @@ async fn a_session_expires_unless_the_client_reauthenticates() {
     let response = exchange(&requests, &mut responses, &authenticate(b"\0admin\0a")).await;
     let response = SaslAuthenticateResponse::decode(&mut response.slice(5..), 2).unwrap();
     assert_eq!(response.error_code, 58, "re-authenticating as another principal should fail");
-    assert_eq!(brokers(&mut other_node).await.unwrap(), 1, "a node's connection should re-authenticate by itself");
+    assert_eq!(brokers(&mut other_node).await.unwrap(), 1, "`Connection` should re-authenticate automatically");
     lazy.send(&frame(0, &MetadataRequest::default())).await.unwrap();
     assert!(lazy_responses.next().await.is_err(), "a connection that did not re-authenticate should be closed");
     node.stop().await.unwrap();
@@ -187,7 +187,7 @@ async fn an_unusable_dynamic_key_store_or_trust_store_is_rejected() {
     let data = tempfile::tempdir().unwrap();
     let node = node(&data, &settings).await;
     let mut admin = connect(node.addresses()[0], Some((Mechanism::Plain, "admin", "a"))).await.unwrap();
-    // Remove the file: new certificates must be compared with the one in use.
+    // Delete the key store file, to check that the broker compares new certificates with the one it has loaded.
     std::fs::remove_file(&copy).unwrap();
     let (valid, invalid) = (("ssl.keystore.location", original.as_str()), model::ErrorCode::InvalidRequest.code());
     for configs in [
@@ -205,7 +205,7 @@ async fn an_unusable_dynamic_key_store_or_trust_store_is_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_malformed_dynamic_jaas_config_locks_nobody_out() {
+async fn a_malformed_dynamic_jaas_config_is_rejected_and_logins_still_work() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir, &[]).await;
     let (address, login) = (node.addresses()[0], Some((Mechanism::Plain, "admin", "a")));

@@ -1,4 +1,4 @@
-//! Client quotas over a socket: the client with a quota is held to it, others are not.
+//! Client quotas over a socket: a client that exceeds its quota is throttled, and other clients are unaffected.
 
 use std::net::SocketAddr;
 
@@ -128,8 +128,8 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     }
     let (all, _) = admin.fetch().await;
     assert!(all > 39 * RECORD);
-    // Fetch the first batch three times. It is sent whole, although it exceeds the allowance of one quota window.
-    // The throttled responses in between should have no records.
+    // Keep fetching until the first batch has arrived three times. The broker sends the whole batch, although it is
+    // larger than one quota window allows. Throttled responses should have no records.
     let mut consumer = Client::connect(address, "limited").await;
     let mut fetched = 0;
     let started = monotonic();
@@ -162,7 +162,7 @@ async fn controller_mutations_above_the_quota_are_rejected_or_throttled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_time_spent_on_requests_is_limited() {
+async fn clients_are_throttled_above_their_request_percentage_quota() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;
     let mut admin = Client::connect(node.addresses()[0], "admin").await;

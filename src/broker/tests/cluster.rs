@@ -1,5 +1,5 @@
-//! Clusters that run in one process, with the nodes' clocks a week apart. When a broker responds to a request that it
-//! forwarded to the controller, the change is already visible on that broker.
+//! Tests of clusters that run in one process, with the nodes' clocks set a week apart. They expect a change made
+//! through a broker to be visible on that broker as soon as it responds.
 
 #[path = "../test_client.rs"]
 mod test_client;
@@ -195,7 +195,7 @@ async fn auto_created_topics_count_against_the_quota_of_the_client() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn records_have_the_time_of_the_broker_that_appends_them() {
+async fn log_append_time_comes_from_the_leaders_clock() {
     let nodes = Nodes::start(&["broker,controller", "broker"]).await;
     for at in 0..2 {
         let port = nodes.running[at].addresses()[0].port();

@@ -1,4 +1,4 @@
-//! Requests over a socket: the codec (`kafka-protocol`) can decode the responses of the main APIs, version by version.
+//! Sends every version of the main APIs over a socket, and checks that `kafka-protocol` can decode the responses.
 
 #[path = "../test_client.rs"]
 mod test_client;
@@ -144,7 +144,7 @@ async fn every_version_has_a_response() {
             let dir = alter_replica_log_dirs_request::AlterReplicaLogDir::default();
             AlterReplicaLogDirsRequest::default().with_dirs(vec![dir.with_topics(vec![topic.with_partitions(vec![0])])])
         });
-        // Skip DescribeLogDirs v5, which the codec lacks. The `wire` crate tests the encoding of that version.
+        // Skip DescribeLogDirs v5, which `kafka-protocol` lacks. The `wire` crate tests that version's encoding.
         for version in 1..=4 {
             send(s, version, version, &DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None)));
         }

@@ -1,5 +1,5 @@
-//! Transactions as partitions and group coordinators see them, with markers written by an admin client (KIP-664): the
-//! last stable offset, aborted ranges, fenced producers and coordinators, and pending offsets.
+//! Transaction handling in partition leaders and group coordinators: the last stable offset, aborted transactions,
+//! fencing, and pending offset commits. The tests write the markers themselves, as an admin client can (KIP-664).
 
 #[path = "../test_client.rs"]
 mod test_client;
@@ -151,7 +151,7 @@ impl Client {
         }
     }
 
-    /// Fetches the committed offset of the group, as a consumer of transactional input does (KIP-447).
+    /// Fetches the group's committed offset with `require_stable` set (KIP-447).
     fn stable_offset(&mut self) -> Result<i64, ErrorCode> {
         let topic = OffsetFetchRequestTopics::default().with_name(topic()).with_partition_indexes(vec![0]);
         let group = OffsetFetchRequestGroup::default().with_group_id(GroupId(text(GROUP)));
@@ -186,7 +186,7 @@ async fn read_committed_consumers_wait_for_the_marker() {
         assert_eq!(client.fetch(0), (3, true, vec![0]), "records before the open transaction should be readable");
         assert_eq!(client.end("a-topic", 0, true, 0, 0), ErrorCode::None);
         assert_eq!(client.fetch(0), (5, true, vec![0]));
-        assert_eq!(client.fetch(3), (5, true, vec![]), "a committed transaction should have no aborted range");
+        assert_eq!(client.fetch(3), (5, true, vec![]), "a committed transaction should not be listed as aborted");
     })
     .await;
 }
@@ -227,7 +227,7 @@ async fn offsets_are_unstable_until_the_marker() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_appended_without_a_verification() {
+async fn nothing_is_appended_if_the_transaction_cannot_be_verified() {
     run(true, |client| {
         // There is no transaction coordinator to verify the transaction, so expect a retriable error.
         assert_eq!(client.produce(0, 0), Err(ErrorCode::NotEnoughReplicas));

@@ -26,8 +26,8 @@ use tls::ClientTls;
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata");
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
-/// Returns the configuration of a node. Controllers use PLAIN, because they have no SCRAM credentials before they have
-/// read the metadata.
+/// Returns the configuration of a node. The controller listener uses PLAIN: SCRAM credentials are stored in the
+/// metadata log, and the controllers must log in to each other before they have loaded it.
 fn config(id: usize, ports: &[u16], dir: &tempfile::TempDir) -> NodeConfig {
     let voters: Vec<String> =
         ports.iter().enumerate().map(|(at, port)| format!("{}@127.0.0.1:{port}", at + 1)).collect();

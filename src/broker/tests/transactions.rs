@@ -170,15 +170,15 @@ impl Client {
     }
 }
 
-/// Returns true for the errors that a coordinator returns while it is loading or still writing the markers of the last
-/// transaction.
+/// Returns true if `error` means that the coordinator has not loaded yet, or is still writing the previous
+/// transaction's markers.
 fn is_retriable(error: i16) -> bool {
     [ErrorCode::CoordinatorLoadInProgress, ErrorCode::ConcurrentTransactions, ErrorCode::NotCoordinator]
         .iter()
         .any(|retriable| retriable.code() == error)
 }
 
-/// Repeats a request until its response is final.
+/// Repeats a request until `is_final` accepts the response.
 fn until<T>(mut request: impl FnMut() -> T, is_final: impl Fn(&T) -> bool) -> T {
     loop {
         let response = request();

@@ -18,20 +18,19 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 
 use crate::node::Node;
 
-/// A request takes no more markers once it has this many partitions. The last marker may take the request over this
-/// limit.
+/// Soft limit on the partitions in one WriteTxnMarkers request. Markers are not split, so the last one may exceed it.
 const MAX_PARTITIONS: usize = 10_000;
 
 /// Results by partition. A partition without an entry needs a retry.
 type Results = BTreeMap<TopicPartition, ErrorCode>;
 
-/// The channels to other brokers.
+/// Sends transaction markers to partition leaders, with one `Channel` for each remote broker.
 #[derive(Default)]
 pub struct MarkerSender {
     channels: Mutex<BTreeMap<NodeId, Arc<Channel>>>,
 }
 
-/// The markers for one broker.
+/// The marker queue and connections for one remote broker.
 struct Channel {
     /// Markers that wait for the next request. Bounded by the number of transactions being completed.
     queue: Mutex<VecDeque<QueuedMarker>>,
@@ -45,8 +44,7 @@ struct QueuedMarker {
 }
 
 impl MarkerSender {
-    /// Writes the markers of a transaction, one attempt for each partition. A partition without a result needs another
-    /// attempt.
+    /// Makes one attempt to write a transaction's markers. The caller must retry partitions missing from the results.
     pub async fn write(&self, node: &Arc<Node>, request: MarkerRequest, epoch: LeaderEpoch) -> MarkerResults {
         let MarkerRequest { id, producer, commit, partitions, version } = request;
         let published = node.published();
@@ -110,7 +108,7 @@ impl Channel {
         }
     }
 
-    /// Dequeues the markers for one request. Returns them, and the channels for their results.
+    /// Dequeues the markers for one request. Also returns each marker's producer id and result sender.
     fn next_request(&self) -> (Vec<WritableTxnMarker>, Vec<(ProducerId, oneshot::Sender<Results>)>) {
         let (mut markers, mut senders, mut partitions) = (Vec::new(), Vec::new(), 0);
         let mut queue = self.queue.lock();
@@ -155,8 +153,8 @@ async fn call(
     }
 }
 
-/// Groups partitions by leader and topic. Also returns a successful result for each deleted partition; partitions
-/// without a leader get neither a destination nor a result.
+/// Groups partitions by leader and topic. Deleted partitions need no marker, so they are returned separately as
+/// successes. Partitions without a leader are left out, which makes the coordinator retry them.
 fn destinations(
     image: &Image,
     partitions: impl IntoIterator<Item = TopicPartition>,

@@ -1,5 +1,5 @@
-//! Requests to transaction coordinators (`AddPartitionsToTxnManager`): one in flight per broker, batching all
-//! transactions pending for that broker.
+//! Sends AddPartitionsToTxn requests to transaction coordinators (`AddPartitionsToTxnManager`). At most one request is
+//! in flight per broker. Verifications that arrive meanwhile are batched into the next request.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -44,7 +44,7 @@ impl AddPartitionsToTxnManager {
     /// coordinator adds them. Waits for an earlier request to the same broker, if there is one.
     ///
     /// # Errors
-    /// COORDINATOR_NOT_AVAILABLE, NETWORK_EXCEPTION, and errors of the coordinator for the whole request.
+    /// COORDINATOR_NOT_AVAILABLE, NETWORK_EXCEPTION, or a top-level error in the coordinator's response.
     pub async fn verify(
         &self,
         node: &Node,
@@ -108,7 +108,7 @@ async fn send(
     let (host, port) = node.address_of(broker.id, &config.listeners.inter_broker)?;
     let address = Address { node: broker.id, host, port };
     let is_fenced = |image: &Image| image.brokers.get(&broker.id).is_none_or(|broker| broker.fenced);
-    let log = |error: &io::Error| tracing::warn!(broker = %broker.id, %error, "transactions cannot be verified");
+    let log = |error: &io::Error| tracing::warn!(broker = %broker.id, %error, "failed to verify transactions");
     tokio::select! {
         biased;
         response = broker.pool.call(&address, request, timeout) => response.inspect_err(log).ok(),

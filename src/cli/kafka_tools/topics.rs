@@ -55,7 +55,7 @@ async fn create(cluster: &mut Cluster, topic: &str, args: &Topics) -> Result<Str
         .with_configs(configs);
     let request = CreateTopicsRequest::default().with_topics(vec![new]).with_timeout_ms(TIMEOUT_MS);
     let response = cluster.call(&request).await?;
-    let created = response.topics.first().context("the response has no topic")?;
+    let created = response.topics.first().context("the broker returned no result for the topic")?;
     match created.error_code {
         0 => Ok(format!("Created topic {topic}.\n")),
         code if code == ErrorCode::TopicAlreadyExists.code() && args.if_not_exists => Ok(String::new()),
@@ -67,7 +67,7 @@ async fn delete(cluster: &mut Cluster, topic: &str, args: &Topics) -> Result<Str
     let state = DeleteTopicState::default().with_name(Some(TopicName(string(topic))));
     let request = DeleteTopicsRequest::default().with_topics(vec![state]).with_timeout_ms(TIMEOUT_MS);
     let response = cluster.call(&request).await?;
-    let deleted = response.responses.first().context("the response has no topic")?;
+    let deleted = response.responses.first().context("the broker returned no result for the topic")?;
     match deleted.error_code {
         0 => Ok(String::new()),
         code if code == ErrorCode::UnknownTopicOrPartition.code() && args.if_exists => Ok(String::new()),
@@ -75,7 +75,7 @@ async fn delete(cluster: &mut Cluster, topic: &str, args: &Topics) -> Result<Str
     }
 }
 
-/// Returns one topic, or all, sorted by name.
+/// Returns the metadata of `topic`, or of all topics sorted by name.
 async fn metadata(cluster: &mut Cluster, topic: Option<&str>) -> Result<Vec<MetadataResponseTopic>> {
     let topics = topic.map(|topic| vec![MetadataRequestTopic::default().with_name(Some(TopicName(string(topic))))]);
     let request = MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(false);

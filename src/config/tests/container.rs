@@ -55,7 +55,7 @@ fn listeners_are_derived_from_advertised_ones() {
     assert_eq!(found["listeners"], "INTERNAL://0.0.0.0:19092,PLAINTEXT://0.0.0.0:9092");
 }
 
-/// Testcontainers sets these variables for images before Kafka 4, where it runs ZooKeeper in the same container.
+/// With images older than Kafka 4, Testcontainers runs ZooKeeper in the broker's container and sets these variables.
 #[test]
 fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
     let of = |zookeeper| {
@@ -75,8 +75,8 @@ fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
     assert_eq!(found["controller.quorum.voters"], "7@127.0.0.1:9094");
     let config = NodeConfig::from_settings(found).unwrap();
     assert!(config.is_broker && config.is_controller);
-    // Expect an error for a ZooKeeper on another host: otherwise the brokers that share it would each form a separate
-    // cluster.
+    // A ZooKeeper on another host must be rejected. Several brokers may share it, and each would become a separate
+    // single-node cluster.
     assert!(of("zookeeper:2181").unwrap_err().to_string().contains("ZooKeeper at zookeeper:2181 is not supported"));
 }
 

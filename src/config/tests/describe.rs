@@ -1,5 +1,5 @@
-//! DescribeConfigs and rejected changes, compared with the responses of a running Apache Kafka: same order, same
-//! messages.
+//! Compares DescribeConfigs results and config validation errors with responses recorded from Apache Kafka. The order
+//! of the entries and the error messages must match.
 
 use config::{
     AlterConfigError, DescribedConfig, NodeConfig, Resource, Scope, Settings, describe, describe_new_topic,
@@ -152,7 +152,7 @@ fn invalid_changes_are_rejected_with_kafkas_messages() {
 
 #[test]
 fn invalid_stored_values_are_described_as_written() {
-    // Apache Kafka 3 accepts this segment size.
+    // This segment size is below the minimum, but Apache Kafka 3 accepted it, so a topic may still have it.
     let own = settings(&[("segment.bytes", "1000"), ("consumer.session.timeout.ms", "0"), ("interval.ms", "x")]);
     for (resource, name) in [
         (Resource::Topic(&own), "segment.bytes"),

@@ -1,4 +1,4 @@
-//! The configuration of a node: defaults, overrides, dynamic configs, and rules between keys.
+//! The configuration of a node: defaults, overrides, dynamic configs, and rules that involve several keys.
 
 use config::{Hint, NodeConfig, Settings, TopicConfig, preset};
 use expect_test::expect;
@@ -107,7 +107,7 @@ fn group_overrides_stay_within_the_brokers_bounds() {
 }
 
 #[test]
-fn the_keys_of_a_listener_are_checked_like_those_of_the_node() {
+fn listener_prefixed_keys_are_validated_like_unprefixed_keys() {
     let rejected = ["ssl.client.auth=Required", "plain.connections.max.reauth.ms=soon"];
     for setting in rejected.map(|setting| format!("listener.name.external.{setting}")) {
         let error = node(&setting).unwrap_err().to_string();

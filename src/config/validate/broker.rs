@@ -7,8 +7,9 @@ use super::check_local_retention;
 use crate::layers::{Misplaced, Settings, check_dynamic_value};
 use crate::{AlterConfigError, ConfigError, NodeConfig, TopicConfig, order};
 
-/// Validates the complete new dynamic configs of this node (`per_broker`) or of all brokers
-/// (`DynamicBrokerConfig.validate`), by applying them to a copy of this node's configuration.
+/// Validates dynamic broker configs by applying them to a copy of this node's configuration
+/// (`DynamicBrokerConfig.validate`). `new` replaces all per-broker configs if `per_broker` is true, and all
+/// cluster-wide defaults otherwise.
 ///
 /// # Errors
 /// `INVALID_REQUEST`, the code that Kafka's brokers return (KAFKA-13609).
@@ -29,7 +30,7 @@ pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bo
     })
 }
 
-/// Validates each dynamic broker config in isolation. The key must be dynamic at this level (per-broker or
+/// Validates each dynamic broker config in isolation. The key must be updatable at the requested level (per-broker or
 /// cluster-wide), and the value must have the right type and pass the key's validator. Unknown names are accepted, as
 /// plug-ins may define them.
 ///
@@ -55,7 +56,7 @@ fn reject_names(mut names: Vec<String>, why: &str) -> Result<(), AlterConfigErro
     Err(AlterConfigError::request(format!("{why}: [{}]", names.join(", "))))
 }
 
-/// Validates the change of a running broker's configuration (`BrokerReconfigurable.validateReconfiguration`).
+/// Validates a change to a running broker's configuration (`BrokerReconfigurable.validateReconfiguration`).
 fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), String> {
     const POOLS: &[&str] = &[
         "num.io.threads",

@@ -15,7 +15,8 @@ pub fn validate_group(name: &str, value: &str) -> Result<(), AlterConfigError> {
     key.parse(value).map(drop).map_err(AlterConfigError::config)
 }
 
-/// Validates the complete new configs of a group, which must be within the broker's bounds (`GroupConfig.validate`).
+/// Validates all configs that a group would have after a change (`GroupConfig.validate`). Each value must be within the
+/// broker's bounds.
 ///
 /// # Errors
 /// `INVALID_CONFIG`.
@@ -48,16 +49,16 @@ pub fn validate_group_configs(node: &NodeConfig, new: &Settings) -> Result<(), A
     Ok(())
 }
 
-/// Returns the effective value of a group override: clamped to the broker's bounds, which may have changed since the
-/// override was set (`GroupConfig.evaluate`).
+/// Clamps a group override to the broker's bounds, which may have changed since the override was set
+/// (`GroupConfig.evaluate`).
 pub fn bounded_group_value(node: &NodeConfig, name: &str, value: i64) -> i64 {
     let Some((_, min, max)) = GROUP_BOUNDS.iter().find(|(key, ..)| *key == name) else { return value };
     let least = min.and_then(|key| node.resolved.long(key)).unwrap_or(i64::MIN);
     value.min(node.resolved.long(max).unwrap_or(i64::MAX)).max(least)
 }
 
-/// Each bounded group config, with the broker configs that hold its minimum and maximum, in the order of Kafka's
-/// checks.
+/// The group configs that have bounds, in the order in which Kafka checks them. Each entry names the group config, then
+/// the broker configs that set its minimum and maximum.
 static GROUP_BOUNDS: &[(&str, Option<&str>, &str)] = &[
     (
         "consumer.heartbeat.interval.ms",

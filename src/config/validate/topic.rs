@@ -15,8 +15,8 @@ pub fn validate_topic_config(name: &str, value: &str) -> Result<(), AlterConfigE
     key.parse(value).map(drop).map_err(AlterConfigError::config)
 }
 
-/// Validates the complete new configs of a topic, with the broker's values for the other keys (`LogConfig.validate`).
-/// `existing` holds the topic's current configs.
+/// Validates a change to a topic's configs (`LogConfig.validate`). `existing` and `new` hold all of the topic's
+/// overrides before and after the change. Keys without an override take the broker's values.
 ///
 /// # Errors
 /// `INVALID_CONFIG`.

@@ -24,7 +24,7 @@ async fn join_and_leave(cluster: &mut Cluster) -> Result<(), ToolError> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pages_say_who_writes_and_why_a_group_rebalanced() {
+async fn pages_show_topic_producers_and_rebalance_reasons() {
     let (_dir, running, console) = start(&[]).await;
     let mut cluster = console.connect(None).await.ok().unwrap();
     write(&mut cluster, "orders", &[("1", "first"), ("2", "second")]).await;

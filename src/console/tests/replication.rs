@@ -8,7 +8,7 @@ fn with_history(console: Console, running: &Running) -> Console {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_history_has_brokers_controllers_and_partitions() {
+async fn the_history_lists_broker_controller_and_partition_changes() {
     let (_dir, running, console) = start(&[]).await;
     let console = with_history(console, &running);
     let mut cluster = console.connect(None).await.ok().unwrap();
@@ -27,7 +27,7 @@ async fn the_history_has_brokers_controllers_and_partitions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn users_see_the_changes_of_topics_that_they_may_describe() {
+async fn users_see_changes_only_for_topics_that_they_may_describe() {
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\" \
                   user_node=\"n\" user_alice=\"secret\" user_root=\"secret\";";
     let settings = [

@@ -10,7 +10,7 @@ use quotas::Strictness;
 pub struct AlterClientQuotas {
     /// The changes.
     pub alterations: Vec<QuotaAlteration>,
-    /// The IP entities whose name is neither an address nor a host that can be resolved.
+    /// The names of the request's `ip` entities that are neither IP addresses nor resolvable host names.
     pub unknown_hosts: BTreeSet<String>,
     /// Only validate: write no records.
     pub validate_only: bool,

@@ -63,7 +63,7 @@ fn duplicate_acls_are_created_only_once() {
 }
 
 #[test]
-fn invalid_acls_are_rejected_one_by_one() {
+fn invalid_acls_are_rejected_without_failing_the_valid_ones() {
     let mut script = old_cluster(1, 29);
     let valid = acl("t", AclOperation::Read);
     let any = AclOperation::Any;
@@ -89,7 +89,7 @@ fn invalid_acls_are_rejected_one_by_one() {
 }
 
 #[test]
-fn filters_that_match_the_same_acls_too_often_are_rejected() {
+fn delete_acls_is_rejected_if_overlapping_filters_make_the_response_too_large() {
     let mut script = old_cluster(1, 29);
     create(&mut script, "create", 1, vec![acl(&"t".repeat(30_000), AclOperation::Read)]);
     let all = |_| AclFilter {

@@ -6,7 +6,7 @@ use super::kit::*;
 use crate::*;
 
 #[test]
-fn a_new_cluster_starts_with_kafkas_records() {
+fn a_new_cluster_writes_the_same_bootstrap_records_as_kafka() {
     let mut script = empty();
     send(&mut script, "bootstrap", Event::Bootstrap(Bootstrap { records: default_features() }));
     register(&mut script, 1);

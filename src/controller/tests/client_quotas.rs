@@ -1,4 +1,4 @@
-//! Client quotas, and the quota for created and deleted partitions.
+//! Client quotas, including the controller mutation quota.
 
 use expect_test::expect;
 use quotas::Strictness;
@@ -96,7 +96,7 @@ fn invalid_quotas_are_rejected() {
 }
 
 #[test]
-fn partitions_are_created_and_deleted_within_the_quota() {
+fn the_mutation_quota_throttles_partition_creation_and_deletion() {
     let mut script = old_cluster(1, 29);
     alter(&mut script, "set", &[(&[("user", Some("alice"))], &[("controller_mutation_rate", Some(1.0))])]);
     let limited = |user: &str, strictness, event| {

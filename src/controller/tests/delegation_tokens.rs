@@ -15,7 +15,7 @@ fn change(token: Option<&str>, requester: &str, period_ms: i64) -> ChangeDelegat
 }
 
 #[test]
-fn tokens_live_until_they_expire() {
+fn only_the_owner_or_a_renewer_can_renew_or_expire_a_token() {
     let mut script =
         cluster_with(1, "delegation.token.max.lifetime.ms=100000\ndelegation.token.expiry.time.ms=10000\n");
     for (token, max_lifetime_ms) in [("long", -1), ("short", 5_000)] {

@@ -144,7 +144,7 @@ fn unclean_leaders_are_elected_periodically_where_allowed() {
 }
 
 #[test]
-fn a_removed_replica_is_eligible_if_the_isr_falls_below_min_insync_replicas() {
+fn a_replica_moves_to_the_elr_if_the_isr_falls_below_min_insync_replicas() {
     let mut script = cluster(3);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     script.text();
@@ -178,7 +178,7 @@ fn after_an_unclean_restart_a_replica_is_not_eligible() {
         fence(&mut script, broker);
     }
     script.text();
-    // Brokers 2 and 3 are eligible so far. Restart brokers 3 and 1 uncleanly. Neither may be elected: broker 3 may have
+    // Brokers 2 and 3 are now in the ELR. Restart brokers 3 and 1 uncleanly. Neither may be elected: broker 3 may have
     // lost its last writes, and broker 1 left the ISR while writes could still be committed.
     for broker in [3, 1] {
         go_silent(&mut script, broker);
@@ -246,7 +246,7 @@ fn without_eligible_leader_replicas_the_last_replica_stays_in_the_isr() {
 }
 
 #[test]
-fn brokers_before_3_6_need_a_new_leader_epoch_for_each_isr_shrink() {
+fn an_isr_shrink_bumps_the_leader_epoch_before_metadata_version_3_6() {
     let mut script = old_cluster(3, 10);
     send(&mut script, "create", create(vec![assigned("t", 1, &[(0, &[1, 2, 3])])]));
     script.text();

@@ -41,7 +41,7 @@ fn a_partition_without_a_leader_keeps_its_elr_when_the_topics_min_isr_changes() 
 }
 
 #[test]
-fn a_partition_without_a_leader_keeps_its_elr_when_the_default_of_the_cluster_changes() {
+fn a_partition_without_a_leader_keeps_its_elr_when_the_cluster_wide_min_isr_changes() {
     let mut script = without_leader();
     send(&mut script, "same value", alter(4, "", &[(MIN_ISR, 0, Some("1"))]));
     send(&mut script, "other value", alter(4, "", &[(MIN_ISR, 0, Some("3"))]));

@@ -1,7 +1,7 @@
 //! Compares partition changes with the records of Apache Kafka 4.3.1's `PartitionChangeBuilder`, byte by byte.
 //!
 //! Each line of the test data gives a partition, the live brokers and the requested change; `~` means unchanged, `-`
-//! the empty list. The arrow is followed by the expected record with its header, in hexadecimal.
+//! the empty list. The expected record, including its header, follows `=>` in hexadecimal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

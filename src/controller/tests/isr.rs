@@ -151,7 +151,7 @@ fn a_broker_in_controlled_shutdown_cannot_rejoin_the_isr() {
 }
 
 #[test]
-fn one_of_two_directories_fails() {
+fn a_directory_failure_affects_only_the_replicas_in_that_directory() {
     let mut script = cluster(2);
     go_silent(&mut script, 1);
     let two = RegisterBroker { incarnation: id(9), log_dirs: vec![id(101), id(111)], ..registration(1) };
@@ -170,7 +170,7 @@ fn one_of_two_directories_fails() {
         let failed = BrokerHeartbeat { offline_log_dirs: vec![id(101)], ..heartbeat(&script, 1) };
         send(&mut script, "directory fails", Event::BrokerHeartbeat(failed));
     }
-    assign(&mut script, 101, 2); // The third replica turns out to be in the failed directory.
+    assign(&mut script, 101, 2); // Assign partition 2 to the directory that has already failed.
     expect![[r#"
         directory fails
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2 }

@@ -177,8 +177,7 @@ pub(super) fn go_silent(script: &mut Script, broker: i32) {
     pass_seconds(script, 7, &others);
 }
 
-/// Returns the events logged since the transcript was last read, without replies and without events that wrote no
-/// records.
+/// Returns the records written since the transcript was last read, grouped under the titles of their events.
 pub(super) fn written_records(script: &mut Script) -> String {
     let text = script.text();
     let steps = text.split("> ").filter(|step| step.contains("\n+ "));

@@ -29,8 +29,8 @@ enum Step {
     MinIsr(u8, i32),
     DefaultMinIsr(i32),
     Unclean(u8, bool),
-    /// The leader requests an ISR of the replicas whose bits are set in the mask (the last field). Inactive brokers are
-    /// included only if bit 0 is set.
+    /// The leader proposes a new ISR. The last field is a bit mask in which bit `n` selects broker `n`. Inactive
+    /// brokers are left out unless bit 0 is set.
     Isr(u8, i32, u8),
     Reassign(u8, i32, Vec<i32>),
     Cancel(u8, i32),
@@ -204,9 +204,9 @@ fn check(before: &Image, after: &Image) {
                 now.leader == old.leader || now.leader_epoch > old.leader_epoch,
                 "a leader change should bump the leader epoch: {at}"
             );
-            assert!(now == old || now.partition_epoch > old.partition_epoch, "a change should bump the epoch: {at}");
+            assert!(now == old || now.partition_epoch > old.partition_epoch, "the partition epoch should rise: {at}");
             let left = old.replicas.iter().any(|id| !now.replicas.contains(id));
-            assert!(!left || now.leader_epoch > old.leader_epoch, "removing a replica should bump the epoch: {at}");
+            assert!(!left || now.leader_epoch > old.leader_epoch, "a removal should bump the leader epoch: {at}");
         }
     }
 }

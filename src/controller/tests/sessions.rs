@@ -193,7 +193,7 @@ fn wrong_evidence_fences_a_broker_only_once() {
 }
 
 #[test]
-fn a_broker_with_other_disks_waits_until_the_session_expires() {
+fn a_broker_with_new_disks_cannot_register_until_its_old_session_expires() {
     let mut script = cluster(1);
     let other = RegisterBroker { incarnation: id(9), log_dirs: vec![id(7)], ..registration(1) };
     pass_seconds(&mut script, 1, &[1]);
@@ -211,7 +211,7 @@ fn register_on_the_disk_of_2(script: &mut Script, n: u8) -> bool {
 }
 
 #[test]
-fn after_a_power_failure_of_the_cluster_brokers_register_without_waiting_for_sessions() {
+fn brokers_need_not_wait_for_session_expiry_after_a_cluster_wide_power_failure() {
     let at_once_and_later = |lives: bool| {
         let mut script = cluster(2);
         pass_seconds(&mut script, 1, &[1, 2]);

@@ -1,4 +1,4 @@
-//! The records of topics and dynamic configs.
+//! The metadata records written when topics and dynamic configs change.
 
 use expect_test::expect;
 

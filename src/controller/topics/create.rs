@@ -183,7 +183,8 @@ fn assigned(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionRecord>, Api
     Ok(partitions.into_values().collect())
 }
 
-/// Returns the existing topics that the new ones collide with, keyed by [`collision_key`].
+/// Returns the existing topics whose names differ from a new topic's only in `.` versus `_`. The map is keyed by
+/// [`collision_key`].
 fn colliding(image: &Image, topics: &[&NewTopic]) -> BTreeMap<String, TopicName> {
     let new = topics.iter().filter(|topic| topic.name.contains(['.', '_']) && image.topic(&topic.name).is_none());
     let mut keys: BTreeSet<String> = new.map(|topic| collision_key(&topic.name)).collect();

@@ -54,8 +54,10 @@ fn submit_error(context: &Context, result: &Result<Reply, SubmitError>) -> ApiEr
     }
 }
 
-/// Returns NOT_CONTROLLER. If the request was forwarded, its Envelope fails too, so that the broker retries.
-/// If this node failed to forward the request, returns the reason for that instead.
+/// Returns NOT_CONTROLLER. If the request arrived in an Envelope, the Envelope fails too, so that the broker retries.
+///
+/// When this node's broker fails to forward a request, it calls the local handler to build the error response. In that
+/// case this function returns the forwarding error instead.
 fn not_controller(context: &Context) -> ApiError {
     context.session().got_not_controller.store(true, Ordering::Relaxed);
     ApiError::code(context.session().forwarding_error.unwrap_or(ErrorCode::NotController))

@@ -53,7 +53,7 @@ impl Addresses {
         &self.channel
     }
 
-    /// Returns the builder of connections for votes and the metadata log (`KafkaNetworkChannel`).
+    /// Returns the connection builder for raft traffic: elections and metadata log replication (`KafkaNetworkChannel`).
     pub fn raft_channel(&self) -> ChannelBuilder {
         ChannelBuilder { metrics: Some(self.raft_metrics.clone()), ..self.channel.clone() }
     }
@@ -73,7 +73,7 @@ impl Addresses {
         self.configured.iter().map(|(id, address)| (*id, address.clone()))
     }
 
-    /// Records a controller's address from another controller's response.
+    /// Records a controller's address, as advertised in a response.
     pub fn learn(&self, controller: NodeId, address: (String, u16)) {
         let mut learned = self.learned.lock();
         if learned.len() < MAX_LEARNED || learned.contains_key(&controller) {

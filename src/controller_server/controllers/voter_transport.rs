@@ -69,8 +69,8 @@ impl Transport for VoterTransport {
         let sent = voter_channel.enqueue(message);
         Box::pin(async move {
             let (connection, received) = sent?;
-            // If the caller times out, the guard retires the connection, so that later messages use a new one. Messages
-            // in flight stay on the old one.
+            // If the caller times out, this future is dropped and the guard retires the connection: later messages use
+            // a new one. Messages in flight stay on the old one.
             let mut guard = RetireOnTimeout { voter_channel, connection: Some(connection) };
             let response = received.await;
             guard.connection = None;

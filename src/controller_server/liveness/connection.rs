@@ -15,7 +15,7 @@ use wire::client::PeerVersions;
 
 /// Timeout for resolving a host name, and for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Limit in bytes for what is read from one connection. An ApiVersions response is smaller than a kilobyte.
+/// The maximum number of bytes to read from one connection. An ApiVersions response is smaller than a kilobyte.
 const MAX_BYTES: usize = 16 << 10;
 /// Security protocols whose listeners respond to ApiVersions without a TLS handshake: PLAINTEXT and SASL_PLAINTEXT.
 const UNENCRYPTED: [i16; 2] = [SecurityProtocol::Plaintext.id(), SecurityProtocol::SaslPlaintext.id()];
@@ -99,8 +99,8 @@ impl Connection {
         self.is_unencrypted
     }
 
-    /// Sends ApiVersions, as every client does first, then only reads until the connection ends. Sets
-    /// `responded` when any bytes arrive. Sends nothing to TLS listeners.
+    /// Sends one ApiVersions request, like any new client, then reads until the connection ends. Sets `responded` when
+    /// any bytes arrive. Sends nothing to TLS listeners.
     pub async fn until_end(self, responded: &AtomicBool) -> ConnectionEnd {
         match self.read_until_end(responded).await {
             Ok(end) => end,

@@ -29,11 +29,10 @@ const ACCEPTED_MS: u64 = 5_000;
 /// History of the broker's connections.
 #[derive(Clone, Copy, Default)]
 struct ConnectionHistory {
-    /// A connection ended and the next one was refused, so any later listener at the broker's address is a new
+    /// The broker closed a connection and then refused one. Any process that listens at its address after that is a new
     /// incarnation.
     is_dead: bool,
-    /// The quorum's leader epoch in which the broker's death was reported. This node was the active controller in that
-    /// epoch.
+    /// The quorum epoch in which this node, as the active controller, last reported the broker's death.
     reported_in: Option<LeaderEpoch>,
     /// The last established connection was closed by the broker's side.
     was_closed: bool,
@@ -126,7 +125,7 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                     let next_delay = closed.next_delay(CLOSED_MS);
                     if next_delay.is_zero() {
                         // Reconnect without waiting for the report. A killed broker may be listening again within
-                        // milliseconds, and a later attempt would not be refused.
+                        // milliseconds, so a later attempt could miss the refusal that proves it died.
                         let again = connection::connect(&broker.end_points);
                         next = Some(tokio::join!(report(Evidence::Disconnected), again).1);
                         continue;
@@ -141,7 +140,8 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                 // Report the disconnect again before the refusal: a heartbeat that was in flight may have cleared the
                 // earlier evidence.
                 if history.refused_since {
-                    // Tell the quorum too: if the dead process was its leader, an election then starts sooner.
+                    // Notify the quorum too, so that an election starts sooner if the dead process was the quorum
+                    // leader.
                     quorum.suspect(broker.broker_id);
                     report(Evidence::Disconnected).await;
                 }

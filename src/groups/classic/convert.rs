@@ -32,9 +32,9 @@ impl Groups {
         group.members.into_keys().collect()
     }
 
-    /// Builds a classic group from consumer group members that all use the classic protocol. `assignment` creates a
-    /// member's assignment from the member's id and metadata for the selected protocol. Returns `None` if `assignment`
-    /// fails for any member.
+    /// Builds a classic group from consumer group members that all use the classic protocol. The `assignment` callback
+    /// takes a member's id and its metadata for the selected protocol, and returns its encoded assignment. Returns
+    /// `None` if `assignment` fails for any member.
     pub(crate) fn build_classic_group<'a>(
         &self,
         now: Timestamp,

@@ -50,7 +50,7 @@ pub(crate) struct ClassicGroup {
     pub(crate) members: IndexMap<MemberId, Member>,
     /// Member ids by instance id.
     pub(super) static_members: BTreeMap<String, MemberId>,
-    /// Ids given to new members that have not rejoined with them yet (KIP-394).
+    /// Pending members: new members that have been given an id but have not yet rejoined with it (KIP-394).
     pub(super) pending_join: BTreeSet<MemberId>,
     /// Members of this generation that have not sent SyncGroup.
     pub(super) pending_sync: BTreeSet<MemberId>,
@@ -63,7 +63,8 @@ pub(crate) struct ClassicGroup {
     pub(crate) subscribed: Option<BTreeSet<TopicName>>,
     /// True if a member has joined during the current delay of the initial rebalance.
     pub(super) new_member_added: bool,
-    /// In an initial rebalance, the current delay and the remaining time for further delays, in milliseconds.
+    /// The length of the current initial rebalance delay, and the time left for extending it, in milliseconds. Set only
+    /// while a previously empty group waits for more members (`group.initial.rebalance.delay.ms`).
     pub(super) initial_delay: Option<(i32, i32)>,
 }
 
@@ -131,7 +132,7 @@ impl ClassicGroup {
         Record::GroupMetadata(GroupMetadataKey { group: self.id.to_string(), ..Default::default() }, Some(value))
     }
 
-    /// Returns true if the group has no soft state beyond its record.
+    /// Returns true if the group is empty and has no pending members, so that its in-memory state can be dropped.
     pub(super) fn is_idle(&self) -> bool {
         self.state == GroupState::Empty && self.pending_join.is_empty()
     }
@@ -160,7 +161,8 @@ impl ClassicGroup {
         self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or_default().max(0)
     }
 
-    /// Returns an error unless `member` is in the group and owns `instance`, if given (`ClassicGroup.validateMember`).
+    /// Checks that `member` is in the group. If an instance id is given, it must belong to that member
+    /// (`ClassicGroup.validateMember`).
     pub(crate) fn check_member(&self, member: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance) = instance {
             match self.static_members.get(instance) {

@@ -64,9 +64,8 @@ impl Groups {
         self.with_classic(now, &id, out, |group, ctx| group.join(ctx, to, request));
     }
 
-    /// Runs the checks that do not depend on the group's state. The client chooses its session timeout
-    /// (`session.timeout.ms`), between `group.min.session.timeout.ms` (`classicGroupMinSessionTimeoutMs`) and
-    /// `group.max.session.timeout.ms`.
+    /// Runs the checks that do not depend on the group's state. The client's `session.timeout.ms` must be between
+    /// `group.min.session.timeout.ms` (`classicGroupMinSessionTimeoutMs`) and `group.max.session.timeout.ms`.
     fn check_join(&self, request: &JoinGroup) -> Result<(), ErrorCode> {
         let settings = &self.settings;
         if request.group.is_empty() {
@@ -146,8 +145,8 @@ impl ClassicGroup {
         }
         ctx.set_timer(&self.id, Timer::Session(id.clone()), NEW_MEMBER_JOIN_TIMEOUT_MS);
         let topics = self.topics_in(&request.protocols);
-        // Record the join in the group's history. Omit the client's reason if it only repeats the new member id, as in
-        // the second join of a Java client (KIP-394).
+        // Record the join in the group's history. Omit the client's reason if it contains the new member id: that is
+        // just the Java client saying that it rejoins after MEMBER_ID_REQUIRED (KIP-394).
         let reason = request.reason.as_deref().filter(|reason| !reason.contains(&*id));
         let names = [&id, request.client_id.as_str(), &request.client_host];
         let joined = event(names, &with_reason("joined", reason));
@@ -182,8 +181,8 @@ impl ClassicGroup {
                 let joined = self.join_result(&request.member);
                 ctx.respond(to, Response::JoinGroup(joined));
             }
-            // An unchanged follower just receives the current generation. The group leader does not take this path: it
-            // rejoins to trigger a new assignment, for example when topics have changed.
+            // A follower whose protocols have not changed just receives the current generation. The group leader does
+            // not take this path: it rejoins to trigger a new assignment, for example when topics have changed.
             GroupState::Stable if same && !self.is_leader(&request.member) => {
                 let joined = self.join_result(&request.member);
                 ctx.respond(to, Response::JoinGroup(joined));

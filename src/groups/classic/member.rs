@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::records::MemberMetadata;
 use crate::{DescribedMember, JoinedMember, MemberId, Protocol, Token};
 
-/// A member, with the requests that it has parked: their responses are deferred until the rebalance progresses.
+/// A member and its parked requests: a JoinGroup or SyncGroup whose response has to wait for the rebalance.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) id: MemberId,
@@ -26,8 +26,8 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// Restores a member from its record. Only the generation's `protocol` is stored, so the restored member supports
-    /// no other.
+    /// Restores a member from its record. The record stores only the group's selected `protocol`, so the restored
+    /// member supports only that one.
     pub(super) fn from_record(record: &MemberMetadata, protocol: Option<&str>) -> Self {
         let protocol =
             Protocol { name: protocol.unwrap_or_default().to_owned(), metadata: record.subscription.clone() };

@@ -40,7 +40,7 @@ impl ClassicGroup {
     }
 
     /// Selects the protocol with the most votes (`ClassicGroup.selectProtocol`). Each member votes for the first of its
-    /// protocols that all members support. In a tie, the protocol that got the first vote wins.
+    /// protocols that all members support. In a tie, the protocol that received a vote earliest wins.
     pub(super) fn select_protocol(&self) -> Option<String> {
         let mut votes: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
         for (index, member) in self.members.values().enumerate() {

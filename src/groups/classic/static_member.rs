@@ -57,8 +57,9 @@ impl ClassicGroup {
                 }
                 ctx.respond(to, Response::JoinGroup(joined));
             }
-            // Start a rebalance. In a stable group, the selected protocol has to change. Otherwise the group leader may
-            // already be assigning partitions to the old member id, which would leave the new id without any.
+            // Start a rebalance. A `Stable` group gets here only if its selected protocol has to change. In
+            // `CompletingRebalance`, the group leader may already be assigning partitions to the old member id, which
+            // would leave the new id without any.
             GroupState::Stable | GroupState::CompletingRebalance => self.prepare_rebalance(ctx),
             GroupState::PreparingRebalance | GroupState::Empty => self.complete_if_all_joined(ctx),
         }
@@ -76,7 +77,7 @@ impl ClassicGroup {
         changed.select_protocol()
     }
 
-    /// Changes the id of a static member. Pending JoinGroup and SyncGroup requests with the old id fail with
+    /// Changes the id of a static member. Parked JoinGroup and SyncGroup requests with the old id fail with
     /// FENCED_INSTANCE_ID.
     fn change_member_id(&mut self, ctx: &mut GroupContext<'_>, old: &MemberId, new: &MemberId) {
         let Some((at, _, mut member)) = self.members.shift_remove_full(old) else { return };

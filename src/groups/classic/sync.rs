@@ -38,7 +38,7 @@ impl Groups {
         }
     }
 
-    /// Starts a new rebalance after the log rejected the group metadata record with the assignment.
+    /// Starts a new rebalance after the group metadata record that holds the assignment could not be appended.
     pub(crate) fn on_assignment_rejected(&mut self, now: Timestamp, id: &str, out: &mut Decision) {
         self.with_classic(now, id, out, |group, ctx| group.restart_rebalance(ctx, ErrorCode::CoordinatorNotAvailable));
     }

@@ -1,5 +1,5 @@
-//! Server-side assignors: functions from members, subscriptions and current assignments to a new target assignment
-//! (KIP-848).
+//! Server-side assignors (KIP-848). An assignor computes a new target assignment from the members' subscriptions and
+//! the current target assignment.
 //!
 //! Apache Kafka iterates over members in the order of a Java hash map. Here the order is that of the member ids, so the
 //! result is deterministic.

@@ -1,7 +1,7 @@
 //! Members of a consumer group that use the classic protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 //!
-//! Such a member takes each step of its reconciliation by rejoining. Heartbeats return REBALANCE_IN_PROGRESS when the
-//! next step is possible.
+//! Such a member has to rejoin for each step towards its target assignment. When the next step is possible, its
+//! heartbeats return REBALANCE_IN_PROGRESS to make it rejoin.
 
 mod join;
 
@@ -89,7 +89,7 @@ impl Groups {
         ErrorCode::RebalanceInProgress
     }
 
-    /// Handles LeaveGroup. Administrators can remove members of both protocols.
+    /// Handles LeaveGroup. Administrators can remove any member, whether it uses the classic or the consumer protocol.
     pub(crate) fn leave_consumer_group(
         &mut self,
         now: Timestamp,

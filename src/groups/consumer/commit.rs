@@ -34,7 +34,8 @@ pub enum CommitValidator {
 }
 
 impl ConsumerGroup {
-    /// Validates the committer. Returns a validator for the individual partitions, or an error for the whole request.
+    /// Validates the member id and epoch of an offset commit. Returns a validator for the individual partitions, or an
+    /// error for the whole request.
     pub fn check_offset_commit(&self, committer: ConsumerCommitter<'_>) -> Result<CommitValidator, ErrorCode> {
         if committer.epoch < 0 && self.is_empty() {
             return Ok(CommitValidator::All); // An admin client, or a consumer with manual assignment.

@@ -33,7 +33,8 @@ pub struct ConsumerGroup {
     topics: Map<TopicName, Subscribers>,
     /// The number of members that subscribe to each regular expression.
     regex_subscribers: Map<Arc<str>, usize>,
-    /// The member epoch of each partition's owner, until the partition is revoked (`currentPartitionEpoch`).
+    /// The member epoch of each partition's owner (`currentPartitionEpoch`). A member owns a partition until it has
+    /// finished revoking it.
     owners: Map<(TopicId, PartitionIndex), i32>,
     classic_members: usize,
 }
@@ -63,7 +64,7 @@ pub struct Subscribers {
 pub enum GroupState {
     /// The group has no members.
     Empty,
-    /// The group epoch is newer than the target assignment.
+    /// The group epoch is higher than the epoch of the target assignment.
     Assigning,
     /// Some member has not reached its target assignment.
     Reconciling,
@@ -83,8 +84,8 @@ impl GroupState {
     }
 }
 
-/// A new group. Its epochs start at 1, so that a first member that is still waiting for its assignment is never given
-/// epoch 0, which means "rejoin".
+/// A new group. Its epochs start at 1, because member epoch 0 means "rejoin". If they started at 0, the first member
+/// could be given that epoch while it waits for its assignment.
 impl Default for ConsumerGroup {
     fn default() -> Self {
         Self {

@@ -1,5 +1,5 @@
-//! ConsumerGroupHeartbeat (KIP-848): a member joins or reports its subscription and partitions, and receives its
-//! assignment.
+//! ConsumerGroupHeartbeat (KIP-848): a member joins the group, reports its subscription and the partitions it owns, and
+//! receives its assignment.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -204,7 +204,7 @@ fn update_member(member: &mut Member, request: &ConsumerGroupHeartbeat) {
 }
 
 /// Validates the member epoch. The previous epoch is accepted too, because the response with the new epoch may have
-/// been lost. In that case, every partition that the member owns must still be assigned to it.
+/// been lost. In that case, every partition that the request lists as owned must still be assigned to the member.
 fn check_epoch(member: &Member, received: i32, owned: Option<&Partitions>) -> Result<(), ApiError> {
     if received == 0 || received == member.epoch {
         return Ok(());

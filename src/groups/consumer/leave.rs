@@ -52,7 +52,7 @@ impl Groups {
         })
     }
 
-    /// Removes members (`consumerGroupFenceMembers`). If only classic members are left, the group may be converted to a
+    /// Removes members (`consumerGroupFenceMembers`). If only classic members remain, the group may be converted to a
     /// classic group.
     pub(crate) fn fence_members(&mut self, now: Timestamp, mut draft: Draft, members: &[MemberId], out: &mut Decision) {
         if members.is_empty() {
@@ -80,7 +80,7 @@ impl Groups {
         self.write_draft(now, draft, out);
     }
 
-    /// Fences a member whose session, join or sync timeout has expired. `reason` names the timeout.
+    /// Fences a member that missed a deadline, such as its session timeout. `reason` goes into the group's history.
     pub(crate) fn on_member_deadline(
         &mut self,
         state: &State,

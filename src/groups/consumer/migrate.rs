@@ -1,8 +1,8 @@
 //! Online migration between classic and consumer groups (`group.consumer.migration.policy`).
 //!
-//! The first member that uses the consumer protocol converts a classic group to a consumer group, whose other members
-//! continue with the classic protocol. When the last member that uses the consumer protocol leaves, the group is
-//! converted back.
+//! The first member that uses the consumer protocol converts a classic group to a consumer group. The existing members
+//! keep using the classic protocol. When the last member that uses the consumer protocol leaves, the group is converted
+//! back.
 
 use std::sync::Arc;
 
@@ -118,8 +118,8 @@ impl Groups {
         self.settings.consumer.migration.downgrade && members as i64 <= i64::from(self.settings.max_size)
     }
 
-    /// Builds the classic group that a consumer group becomes, with the last target assignment. Returns `None` if an
-    /// assignment cannot be encoded or the group's record would not fit in a batch.
+    /// Builds the classic group that a consumer group becomes, giving each member its target assignment. Returns `None`
+    /// if an assignment cannot be encoded or the group's record would not fit in a batch.
     pub(crate) fn build_downgraded_group(
         &mut self,
         now: Timestamp,

@@ -19,8 +19,8 @@ pub fn check(pattern: &str) -> Result<(), &'static str> {
     compile(pattern).map(|_| ())
 }
 
-/// Returns the topics that each of `patterns` matches. An invalid pattern matches no topics. Compiled expressions take
-/// up to a few hundred kilobytes each, so only one exists at a time.
+/// Returns the topics that each of `patterns` matches. An invalid pattern matches no topics. Patterns are compiled and
+/// dropped one at a time, because each can take a few hundred kilobytes.
 pub fn resolve<'a>(
     patterns: impl Iterator<Item = &'a Arc<str>>,
     topics: impl Iterator<Item = &'a TopicName>,
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn unclosed_counts_and_posix_classes_are_literal() {
+    fn an_unclosed_repeat_count_or_posix_class_is_literal_text() {
         assert_eq!(matches("a{1b{2}", &["a{1bb", "abb"]), ["a{1bb"]);
         assert_eq!(matches(&format!("[{}]", "[:a".repeat(10_000)), &["a", "b"]), ["a"]);
     }

@@ -21,8 +21,8 @@ pub struct ReconcileInput<'a> {
     pub epoch: i32,
     /// The member's target assignment.
     pub target: &'a Partitions,
-    /// True if the member's subscription has just changed, so that partitions of unsubscribed topics have to be
-    /// revoked.
+    /// True if the member's subscription has just changed. The member must then revoke the partitions of any topics
+    /// that it dropped.
     pub subscription_changed: bool,
     /// True if the member subscribes to any topic.
     pub subscribes: bool,
@@ -55,7 +55,7 @@ pub fn reconcile(member: &Member, input: &ReconcileInput<'_>) -> Result<Member, 
     }
 }
 
-/// Returns true if the member still owns any of `assigned`. Assumes that it does if the request omits owned partitions.
+/// Returns true if the member still owns any of `assigned`, or did not report which partitions it owns.
 fn owns_any(owned: Option<&Partitions>, assigned: &AssignedPartitions) -> bool {
     owned.is_none_or(|owned| {
         let both = |(topic, partitions): (_, &std::collections::BTreeSet<_>)| {
@@ -115,8 +115,8 @@ fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
             if kept.get(topic).is_some_and(|kept| kept.contains_key(partition)) {
                 continue;
             }
-            // Assign the partition only if it is free. One that this member was revoking counts as free, because no
-            // other member can own it.
+            // Assign the partition only if no other member owns it. `is_owned` is also true for a partition that this
+            // member itself was revoking, so check for that case first.
             let own = member.revoking.get(topic).is_some_and(|assigned| assigned.contains_key(partition));
             if own || !(input.is_owned)(*topic, *partition) {
                 kept.entry(*topic).or_default().insert(*partition, input.epoch);

@@ -11,8 +11,8 @@ use crate::history::event;
 use crate::records::*;
 use crate::{Decision, GroupEvent, GroupId, Record};
 
-/// A consumer group that is being changed, with the records of the changes. Each record is applied at once, so that the
-/// next step sees it.
+/// A working copy of a consumer group, with the records of its changes. Each record is applied to the copy at once, so
+/// that the next step sees it.
 #[derive(Debug)]
 pub(crate) struct Draft {
     /// The group id.
@@ -96,7 +96,7 @@ impl Draft {
         self.write(Record::ConsumerGroupRegularExpression(regex_key(&self.id, regex), None));
     }
 
-    /// Deletes the partition metadata, which only Kafka before 4.1 uses.
+    /// Deletes the group's ConsumerGroupPartitionMetadata record, which is obsolete since Kafka 4.1.
     pub(crate) fn delete_partition_metadata(&mut self) {
         let key = ConsumerGroupPartitionMetadataKey { group_id: self.id.to_string(), ..Default::default() };
         self.write(Record::ConsumerGroupPartitionMetadata(key, None));

@@ -13,8 +13,9 @@ use super::{ApiError, target};
 use crate::{ClusterView, Decision, Group, GroupConfig, GroupId, Groups, Record, State, Timer};
 
 impl Groups {
-    /// Returns a draft of the group that a member joins or is in. An empty classic group is replaced. One with members
-    /// is converted to a consumer group, if the members and the configuration allow it.
+    /// Returns a draft of a consumer group. If a member is joining (`joins`), a missing group is created and an empty
+    /// classic group is replaced. A non-empty classic group is upgraded on a join if its members and the configuration
+    /// allow it.
     pub(crate) fn open_draft(&mut self, state: &State, id: &str, joins: bool) -> Result<Draft, ApiError> {
         let not_found = |message| Err(ApiError::new(ErrorCode::GroupIdNotFound, message));
         match state.group(id) {

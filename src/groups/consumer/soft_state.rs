@@ -15,7 +15,7 @@ pub(crate) struct SoftState {
     pub(crate) refreshing_regexes: BTreeSet<GroupId>,
     /// The cached hashes of subscribed topics; cleared when any topic changes.
     pub(crate) topic_hashes: BTreeMap<TopicName, i64>,
-    /// The offset of the metadata image in which topics were last created; -1 if no image was seen.
+    /// The offset of the metadata image that most recently added a topic; -1 until the first image arrives.
     pub(crate) newest_topic_version: i64,
 }
 

@@ -27,8 +27,8 @@ pub(crate) struct RegexChange {
 
 impl Groups {
     /// Updates the group for a member's new regular expression (`maybeUpdateRegularExpressions`). `before` is the group
-    /// without the member's changes, `draft` the group with them, and `wall` the wall-clock time, which is compared
-    /// with the time of the last refresh.
+    /// without the member's changes; `draft` includes them. The wall-clock time `wall` is used to decide whether a
+    /// refresh is due.
     ///
     /// # Errors
     /// INVALID_REGULAR_EXPRESSION if the member's new expression is invalid.
@@ -126,7 +126,8 @@ impl Groups {
             return false;
         }
         let changed = self.metadata_hash(group) != group.metadata_hash;
-        // Leave changed topics unmarked, so that the next join checks them again and bumps the group epoch.
+        // If the topics changed, do not mark them as checked: the next join must see the change too, so that it bumps
+        // the group epoch.
         if !changed {
             self.consumer.mark_topics_checked(id, &self.cluster);
         }

@@ -13,9 +13,8 @@ use crate::history::NO_MEMBER;
 use crate::{ClusterView, Groups};
 
 impl Groups {
-    /// Computes the target assignment if there is none for the group epoch, at most once per
-    /// `group.consumer.assignment.interval.ms` (KIP-1263), so that a burst of joins does not run the assignor once per
-    /// member.
+    /// Computes the target assignment if there is none for the group epoch. The assignor runs at most once per
+    /// `group.consumer.assignment.interval.ms` (KIP-1263), so a burst of joins does not run it for every member.
     ///
     /// The wall-clock time `wall` is stored as the assignment timestamp. The previous timestamp may come from another
     /// coordinator's clock, and is ignored if it is in the future.

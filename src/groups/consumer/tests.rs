@@ -203,7 +203,7 @@ fn a_member_is_fenced_when_its_session_expires() {
 }
 
 #[test]
-fn the_history_says_who_left_expired_or_changed_its_subscription() {
+fn the_history_shows_departures_session_timeouts_and_subscription_changes() {
     let mut kit = Kit::new();
     for member in ["m1", "m2", "m3"] {
         kit.beat(join(member, &["a"])).unwrap();
@@ -262,7 +262,7 @@ fn a_repeated_topic_does_not_hide_a_changed_subscription() {
 }
 
 #[test]
-fn a_transactional_commit_with_a_future_epoch_is_an_illegal_generation() {
+fn a_transactional_commit_with_a_future_epoch_fails_with_illegal_generation() {
     let mut kit = Kit::new();
     let epoch = kit.beat(join("m1", &["a"])).unwrap().epoch;
     let request = Request::TxnOffsetCommit(TxnOffsetCommit {

@@ -74,8 +74,8 @@ impl Groups {
         })
     }
 
-    /// Validates the committer. Clients that are not members may commit for a group that does not exist, which creates
-    /// a simple group. If a member commits for such a group, the error code passed as `missing` is returned.
+    /// Validates the committer. If the group does not exist, a commit without a generation is allowed and creates a
+    /// simple group (one that only stores offsets). A commit with a generation fails with the error code `missing`.
     fn validate_commit(
         &self,
         state: &State,
@@ -99,7 +99,8 @@ impl Groups {
         }
     }
 
-    /// Validates the commit for each partition. This is needed only if a consumer group member uses an older epoch.
+    /// Validates the commit for each partition. This is needed only if a consumer group member commits with an epoch
+    /// older than its current one (KIP-1251).
     fn check_partitions(&self, validator: &CommitValidator, topics: &[CommitTopic]) -> Result<(), ErrorCode> {
         if *validator == CommitValidator::All {
             return Ok(());

@@ -87,8 +87,8 @@ impl Groups {
     }
 }
 
-/// Deletes the offsets of deleted topics, including pending ones of open transactions. Keeps offsets with the same
-/// topic name but a different topic id.
+/// Deletes the offsets of deleted topics, including pending ones of open transactions. Keeps the offsets of a recreated
+/// topic (same name, different topic id).
 pub(crate) fn delete_topic_offsets(state: &State, deleted: &[(TopicName, TopicId)], out: &mut Decision) {
     let pending = state.offsets.pending.values().flat_map(|groups| groups.iter());
     for (group, topics) in state.offsets.committed.iter().chain(pending) {
@@ -102,8 +102,8 @@ pub(crate) fn delete_topic_offsets(state: &State, deleted: &[(TopicName, TopicId
     }
 }
 
-/// Deletes the offsets of topics that are known to be deleted. Keeps offsets without a topic id, which may belong to a
-/// recreated topic, and offsets that an open transaction is about to replace.
+/// Deletes the offsets of topics that are known to be deleted. Keeps offsets without a topic id, because they may
+/// belong to a recreated topic. Also keeps offsets that an open transaction is about to replace.
 pub(crate) fn delete_orphaned_offsets(state: &State, cluster: &ClusterView, out: &mut Decision) {
     let deleted: BTreeSet<TopicId> = cluster.deleted_topics().collect();
     if deleted.is_empty() {

@@ -5,7 +5,7 @@ use model::Timestamp;
 use wire::schema;
 
 schema! {
-    /// A classic group.
+    /// The key of a classic group's metadata.
     message GroupMetadataKey key 2, versions 0-0 {
         group: String, 0-0;
     }

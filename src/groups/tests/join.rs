@@ -269,7 +269,7 @@ fn a_repeated_join_fails_the_earlier_one() {
 }
 
 #[test]
-fn a_new_member_expires_after_five_minutes_in_its_first_join() {
+fn a_new_member_expires_if_its_first_join_is_parked_for_five_minutes() {
     let mut script = stable(&["a"]);
     let slow = JoinGroup { rebalance_timeout_ms: 600_000, ..joining("b") };
     join(&mut script, 2, slow);

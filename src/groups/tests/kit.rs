@@ -82,7 +82,7 @@ pub(super) fn joining_static(name: &str) -> JoinGroup {
     JoinGroup { instance: Some(name.into()), ..joining("c") }
 }
 
-/// The member id that a client (or a static member) of this name gets.
+/// The member id that the coordinator generates for the client id or instance id `name`.
 pub(super) fn id(name: &str) -> String {
     format!("{name}-00000000-0000-0000-0000-000000000000")
 }
@@ -92,7 +92,7 @@ pub(super) fn uuid(n: u8) -> Uuid {
     Uuid::from_bytes([n; 16])
 }
 
-/// A rejoin under the member id that `name` got.
+/// A JoinGroup request from the existing member `name`.
 pub(super) fn rejoining(name: &str) -> JoinGroup {
     JoinGroup { member: id(name), ..joining(name) }
 }
@@ -146,7 +146,7 @@ pub(super) fn stable(names: &[&str]) -> Script {
     script
 }
 
-/// Sends SyncGroup for all members, each with its own name as its assignment.
+/// Sends SyncGroup from every member. Each member's assignment is simply its name.
 pub(super) fn assigned(script: &mut Script, names: &[&str], generation: i32) {
     let all: Vec<_> = names.iter().map(|name| (*name, *name)).collect();
     for (client, name) in (1..).zip(names) {

@@ -140,7 +140,7 @@ fn a_commit_renews_the_session() {
 }
 
 #[test]
-fn metadata_strings_are_limited_in_utf16_units() {
+fn the_offset_metadata_limit_counts_utf16_code_units() {
     let mut script = with(Settings { offset_metadata_max_bytes: 4, ..Settings::default() });
     let text = |text: &str| {
         let mut request = committing("t", 5);
@@ -250,7 +250,7 @@ fn offsets_of_subscribed_topics_are_not_deleted() {
 }
 
 #[test]
-fn undecodable_subscriptions_protect_all_offsets() {
+fn no_offset_can_be_deleted_if_subscriptions_cannot_be_decoded() {
     let mut script = script();
     commit(&mut script, committing("t", 5));
     let unreadable = vec![Protocol { name: "range".into(), metadata: "x".into() }];

@@ -76,7 +76,7 @@ enum Action {
     Replicate(i64),
     /// The coordinator moves to another broker and back.
     Move,
-    /// The log rejects this many upcoming appends.
+    /// The log rejects the next n appends.
     Reject(u8),
     /// The wall clock jumps by this many milliseconds.
     Clock(i64),
@@ -194,7 +194,7 @@ impl World {
     }
 
     fn event(&mut self, event: Event) {
-        // Do not track expiration records in `members`: they delete only empty groups, so no member waits for them.
+        // Expiration deletes only empty groups, so no member waits for its tombstones. Leave them out of `members`.
         let concerns_members = !matches!(event, Event::Expire);
         let clocks = Clocks { steady: Timestamp(self.now), wall: Timestamp(self.now + self.wall) };
         let Output { append, effects } = self.shard.on_event(clocks, event);
@@ -227,7 +227,7 @@ impl World {
         self.tokens += 1;
         let to = Token(self.tokens);
         let sent_as = self.client(group, client).clone();
-        // Expect only membership requests to wait until the group's earlier records are committed. Queries and rejected
+        // Only membership requests must wait until the group's earlier records are committed. Queries and rejected
         // OffsetCommit requests may be answered at once.
         let depends_on = match &request {
             Request::JoinGroup(JoinGroup { group, .. })
@@ -326,8 +326,8 @@ impl World {
         self.on_responses(effects);
     }
 
-    /// Moves the coordinator away and back. Uncommitted records are lost. Each pending request must be parked in the
-    /// shard or in a group, where it can be found and answered with an error.
+    /// Moves the coordinator away and back. Uncommitted records are lost. Asserts that each pending request is parked
+    /// in the shard or in a group, so that the broker could respond to it with an error.
     fn move_away_and_back(&mut self) {
         let over = self.shard.on_resigned();
         self.failed(over);

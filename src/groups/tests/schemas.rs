@@ -27,7 +27,8 @@ fn every_schema_equals_kafkas() {
     }
 }
 
-/// Compares the fields of `layout` with those in the JSON object `of`, or else in the `commonStructs` of `schema`.
+/// Compares the fields of `layout` with those in the JSON object `of`. If that object has no field list, looks the
+/// struct up in the schema's `commonStructs`.
 fn check_fields(layout: &Layout, of: &Value, schema: &Value) {
     let common = schema["commonStructs"].as_array();
     let common = common.and_then(|all| all.iter().find(|it| it["name"] == layout.name));
@@ -99,7 +100,7 @@ fn text(json: &Value) -> &str {
     json.as_str().unwrap_or_default()
 }
 
-/// Reads the schemas by name, without their comments.
+/// Reads all schemas from the jar, strips their comments, and returns them keyed by name.
 fn read_schemas(libs: &str) -> BTreeMap<String, Value> {
     let jar = std::fs::read_dir(libs).unwrap().map(|entry| entry.unwrap().path());
     let mut jar = jar.filter(|path| path.to_string_lossy().contains("/kafka-group-coordinator-4"));

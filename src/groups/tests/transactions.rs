@@ -120,7 +120,7 @@ fn a_deleted_offset_does_not_reappear_when_its_transaction_is_committed() {
 }
 
 #[test]
-fn transactions_of_non_members_may_commit_to_a_group_with_members() {
+fn a_non_member_may_commit_transactional_offsets_to_a_non_empty_group() {
     let mut script = stable(&["a"]);
     pending(&mut script, 1, "t", 5);
     script.text();
@@ -189,8 +189,8 @@ fn a_new_coordinator_returns_offsets_loaded_from_above_the_high_watermark() {
     let mut next = take_over(&first, Settings::default());
     next.shard = next.shard.with_uncommitted(Offset(99), uncommitted);
     next.commit = false;
-    // The fetch must not wait for the loaded records. They stay above the high watermark while the ISR is below its
-    // minimum size, and consumers must still be able to start.
+    // The fetch must not wait for the loaded records to be replicated. They stay above the high watermark while the ISR
+    // is below its minimum size, and consumers must still be able to start.
     fetch(&mut next, stable_fetch());
     assert!(next.text().contains("offset: 5"));
 }

@@ -10,7 +10,7 @@ use super::{Change, record, with_path};
 /// One entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirEntryInfo {
-    /// The file name; bytes that are not UTF-8 are replaced, so use it only to recognise names.
+    /// The file name, converted lossily to UTF-8. Use `path` to access the file.
     pub name: String,
     /// The path of the entry.
     pub path: PathBuf,
@@ -127,7 +127,7 @@ pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the entries of a directory, sorted by name. Entries that vanish meanwhile are left out.
+/// Returns the entries of a directory, sorted by name. Skips entries that are deleted during the listing.
 pub fn list_dir(path: impl AsRef<Path>) -> io::Result<Vec<DirEntryInfo>> {
     let path = path.as_ref();
     let mut entries = Vec::new();
@@ -180,7 +180,7 @@ pub fn stamp(path: impl AsRef<Path>) -> io::Result<FileStamp> {
     Ok(FileStamp { modified: metadata.modified()?, len: metadata.len() })
 }
 
-/// Returns true if users other than the owner and its group may read a file.
+/// Returns true if a file is world-readable.
 pub fn is_public(path: impl AsRef<Path>) -> bool {
     std::fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0)
 }

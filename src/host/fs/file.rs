@@ -143,9 +143,9 @@ impl File {
 
     /// Locks the file for this handle until it is closed; returns false if another handle or process holds the lock.
     ///
-    /// Takes both kinds of lock: `flock` excludes a second handle of this process, and the POSIX `fcntl` lock is the
-    /// one that Apache Kafka's `FileLock` takes, so Ottla and Apache Kafka never share a directory. The `fcntl` lock is
-    /// released when the process closes *any* handle of the file, so open a lock file only once.
+    /// Takes two locks. The `flock` lock excludes other handles, even within this process. The POSIX `fcntl` lock
+    /// excludes Apache Kafka, whose `FileLock` uses `fcntl` too. The `fcntl` lock is released when the process closes
+    /// *any* handle of the file, so open a lock file only once.
     pub fn try_lock_exclusive(&self) -> io::Result<bool> {
         match rustix::fs::flock(&self.0, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}

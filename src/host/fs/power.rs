@@ -1,16 +1,16 @@
-//! Simulates power cuts for tests: records every change below a directory, and writes the directory as a power cut
-//! would leave it.
+//! Simulates power cuts for tests: records every change under a directory, then writes a copy of the directory as a
+//! power cut would leave it.
 //!
 //! Call [`Disk::watch`], run the code under test (with [`Disk::cut_in`] to choose the moment), then call
 //! [`Disk::leave`] to write out what survives.
 //!
-//! The model is a journaling file system with data outside of the journal, as ext4 (`data=ordered`) and xfs are:
+//! The model is a journaling file system that journals only metadata, like ext4 (`data=ordered`) and xfs:
 //!
-//! - Creations, removals, renames and truncations are journaled: a cut preserves a prefix of them, including all those
-//!   that a sync covers. None is durable unless all earlier ones are, because both file systems have a single journal.
-//! - Data that was not synced is present or missing page by page. A file may end anywhere between its old and its new
-//!   length, with zeros where pages are missing. The length is journaled too: a file is never extended by a write that
-//!   came after a lost journal entry.
+//! - Creations, removals, renames and truncations are recorded in order in a single journal. A power cut preserves the
+//!   journal up to a random entry, and at least up to the last synced one.
+//! - Each page of unsynced data may survive or be lost. A file may end anywhere between its old and its new
+//!   length, with zeros where pages are missing. The length is journaled too: if a journal entry is lost, no later
+//!   write extends a file.
 //! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a name in
 //!   an unsynced directory may therefore be missing although later changes are present.
 
@@ -33,7 +33,7 @@ static DISKS: Mutex<Vec<Weak<Disk>>> = Mutex::new(Vec::new());
 pub enum Names {
     /// All names created up to some point in time, as with the journals of ext4 and xfs.
     Journaled,
-    /// As [`Names::Journaled`], but each name that was created since its directory was last synced may also be missing.
+    /// Like [`Names::Journaled`], but any name created since the last sync of its directory may also be lost.
     Posix,
 }
 
@@ -49,9 +49,9 @@ struct State {
     nodes: Vec<Node>,
     /// Indexes into `nodes` by device and inode number. Removed files have no entry.
     by_inode: BTreeMap<(u64, u64), usize>,
-    /// The current names.
+    /// The current directory tree.
     names: Tree,
-    /// The names before the first journal entry.
+    /// The directory tree before the first journal entry.
     first: Tree,
     journal: Vec<Entry>,
     /// Number of journal entries that are durable.

@@ -30,8 +30,8 @@ impl Listener {
         }
         // Set SO_REUSEADDR, so that a restarted node can bind while its old connections are in TIME_WAIT.
         socket.set_reuse_address(true)?;
-        // Set the receive buffer on the listener, for accepted sockets to inherit: after accept, the TCP window scale
-        // is already negotiated.
+        // Accepted sockets inherit the listener's receive buffer size. Setting it after accept would be too late: the
+        // size determines the TCP window scale, which is negotiated in the handshake.
         if let Ok(size @ 1..) = usize::try_from(options.receive_buffer_bytes) {
             socket.set_recv_buffer_size(size)?;
         }
@@ -41,8 +41,8 @@ impl Listener {
         tokio::net::TcpListener::from_std(socket.into())
     }
 
-    /// Waits for the next connection. An error concerns that connection or a lack of file descriptors, not the
-    /// listener: back off and retry.
+    /// Waits for the next connection. An error means that one connection failed or that file descriptors ran out. The
+    /// listener is still usable, so back off and retry.
     pub async fn accept(&self) -> io::Result<Stream> {
         let (stream, peer) = self.inner.accept().await?;
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses, so convert those back to IPv4.

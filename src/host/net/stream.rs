@@ -69,8 +69,8 @@ impl Stream {
         self.inner
     }
 
-    /// Splits the stream into its two directions, for two tasks. The socket closes when both are dropped; dropping the
-    /// writing half alone sends the end of the stream.
+    /// Splits the stream into a reading and a writing half, for use by separate tasks. The socket closes when both
+    /// halves are dropped. Dropping only the writing half sends EOF to the peer.
     pub fn split(self) -> (ReadHalf, WriteHalf) {
         let (read, write) = self.inner.into_split();
         (ReadHalf { inner: read }, WriteHalf { inner: write })
@@ -84,7 +84,7 @@ pub struct ReadHalf {
 }
 
 impl ReadHalf {
-    /// Waits until bytes or the end of the stream have arrived, so that no buffer is needed meanwhile. May return
+    /// Waits for data or EOF without reading, so that an idle connection needs no buffer. May return
     /// spuriously; cancel-safe.
     pub async fn readable(&self) -> io::Result<()> {
         self.inner.readable().await
@@ -100,13 +100,13 @@ impl ReadHalf {
         std::future::pending::<()>().await;
     }
 
-    /// Waits for bytes and reads as many as fit into the buffer's free space (use `BufMut::limit` to read fewer); 0 is
-    /// the end of the stream. Cancel-safe: no byte is lost.
+    /// Waits for bytes and reads as many as fit into the buffer's free space (use `BufMut::limit` to read fewer).
+    /// Returns 0 at EOF. Cancel-safe: no byte is lost.
     pub async fn read(&mut self, buffer: &mut (impl BufMut + Send)) -> io::Result<usize> {
         self.inner.read_buf(buffer).await
     }
 
-    /// Reads the bytes that have arrived; `WouldBlock` if there are none. 0 is the end of the stream.
+    /// Reads the bytes that have arrived; `WouldBlock` if there are none. Returns 0 at EOF.
     pub fn try_read(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
         self.inner.try_read_buf(buffer)
     }
@@ -119,9 +119,9 @@ pub struct WriteHalf {
 }
 
 impl WriteHalf {
-    /// Writes some of the bytes (at most 1,024 slices), as many as the socket accepts at once; returns how many. `more`
-    /// signals that more bytes follow immediately (`MSG_MORE`), so that a small write is not sent as a packet of its
-    /// own. Cancel-safe: a cancelled call has written nothing.
+    /// Writes as many bytes as the socket accepts at once, and returns the number written. Pass at most 1,024 slices.
+    /// Set `more` if another write follows immediately (`MSG_MORE`), so that a small write is not sent as a packet of
+    /// its own. Cancel-safe: a cancelled call has written nothing.
     pub async fn write_vectored(&self, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
         let flags = if more { SendFlags::NOSIGNAL | SendFlags::MORE } else { SendFlags::NOSIGNAL };
         let socket: &TcpStream = self.inner.as_ref();
@@ -160,8 +160,8 @@ impl WriteHalf {
         self.inner.try_write(bytes)
     }
 
-    /// Sends the end of the stream (`Shutdown::Write`), makes the local reading half see the end (`Shutdown::Read`), or
-    /// both. An already closed connection is not an error.
+    /// Shuts down one or both directions: `Shutdown::Write` sends EOF to the peer, and `Shutdown::Read` makes local
+    /// reads return EOF. An already closed connection is not an error.
     pub fn shutdown(&self, how: Shutdown) {
         let socket: &TcpStream = self.inner.as_ref();
         let _ = SockRef::from(socket).shutdown(how);

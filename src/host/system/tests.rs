@@ -47,7 +47,7 @@ async fn readings() -> Vec<(&'static str, Timestamp)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_that_a_node_starts_has_the_clock_of_the_node() {
+async fn tasks_and_threads_inherit_the_clock_of_their_node() {
     let next_week = START.plus_ms(WEEK_MS);
     let (this, next) = (System::simulated(1, START), System::simulated(2, next_week));
     let real = now();
@@ -82,7 +82,7 @@ async fn equal_seeds_give_equal_random_numbers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changed_wall_clock_affects_one_node_and_no_deadlines() {
+async fn setting_the_wall_clock_affects_only_that_node_and_its_steady_clock_does_not_jump() {
     let systems = [System::simulated(1, START), System::simulated(2, START)];
     for system in &systems {
         assert_eq!(system.run(async { (now(), steady()) }).await, (START, START));

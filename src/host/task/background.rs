@@ -32,8 +32,8 @@ where
 {
     let runtime = Handle::current();
     match &*POOL {
-        // Use `POOL` only from a multi-threaded runtime. A single-threaded one may have a paused clock, which would
-        // auto-advance during the call unless the call runs in that runtime's own blocking pool.
+        // Use `POOL` only from a multi-threaded runtime. A single-threaded one may have a paused clock, as in tests.
+        // While the call ran in `POOL`, that runtime would look idle, and Tokio would auto-advance its clock.
         Some(pool) if runtime.runtime_flavor() != RuntimeFlavor::CurrentThread => {
             let call = system::inherit_call(call);
             pool.spawn_blocking(move || {

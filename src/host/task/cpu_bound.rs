@@ -13,21 +13,21 @@ use tokio::task::yield_now;
 
 use crate::clock::{Instant, monotonic};
 
-/// Permits for long computations: one for every two processors, so that half of them stay free for short tasks.
+/// Permits for long computations: one for every two processors, so that half the processors stay free for short tasks.
 static PERMITS: LazyLock<Semaphore> = LazyLock::new(|| {
     let processors = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
     Semaphore::new(processors.div_ceil(2))
 });
 
 thread_local! {
-    /// True if this thread runs a computation of [`cpu_bound`].
+    /// True while this thread is polling a future passed to [`cpu_bound`].
     static IS_CPU_BOUND: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs a future that computes for milliseconds or seconds between two awaits. Each poll first waits for a permit,
-/// which limits the number of concurrent computations. It then runs on a thread of its own, while the runtime continues
-/// with other tasks. The future should await [`TimeSlice::yield_if_over`] now and then, to release its permit to
-/// others. Calls may be nested.
+/// which limits the number of concurrent computations. During the poll, the runtime moves its other tasks to another
+/// thread. The future should await [`TimeSlice::yield_if_over`] now and then, to release its permit to others. Calls
+/// may be nested.
 pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
     loop {

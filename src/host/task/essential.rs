@@ -1,4 +1,4 @@
-//! Panic handling for background tasks: a panic in an essential task stops the node; other tasks are restarted.
+//! Panic handling for background tasks: a panic in an essential task stops the node; other tasks can be restarted.
 
 use std::any::Any;
 use std::future::poll_fn;
@@ -49,7 +49,7 @@ impl Failure {
 pub struct Essential(Arc<Failure>);
 
 impl Essential {
-    /// Starts an essential task. Its name is part of the failure's reason.
+    /// Starts an essential task. If it panics, `name` appears in the failure reason.
     pub fn spawn<F>(&self, name: &'static str, future: F) -> JoinHandle<()>
     where
         F: Future<Output = ()> + Send + 'static,

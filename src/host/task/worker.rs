@@ -97,7 +97,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[tokio::test(start_paused = true)]
-    async fn a_stop_waits_for_the_work_in_progress_but_not_for_pauses() {
+    async fn stop_waits_for_work_in_progress_but_interrupts_the_sleep_between_rounds() {
         let start = monotonic();
         let rounds = Arc::new(AtomicU32::new(0));
         let counted = rounds.clone();

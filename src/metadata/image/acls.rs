@@ -12,7 +12,7 @@ use crate::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Acls {
     records: Map<Uuid, Arc<AccessControlEntryRecord>>,
-    /// The same ACLs in the order of [`Acl`]. The log may contain the same ACL under several ids.
+    /// The same ACLs, sorted. The key includes the id because the log may contain one ACL under several ids.
     sorted: Map<(Acl, Uuid), ()>,
 }
 
@@ -22,7 +22,7 @@ impl Acls {
         self.records.values().map(|record| &**record)
     }
 
-    /// Returns all ACLs with their ids, in the order of [`Acl`].
+    /// Returns all ACLs with their ids, sorted as described on [`Acl`].
     pub fn iter(&self) -> impl Iterator<Item = (&Acl, Uuid)> {
         self.sorted.keys().map(|(acl, id)| (acl, *id))
     }

@@ -32,7 +32,7 @@ schema! {
         last_known_elr: Option<Vec<NodeId>>, 2+, tag 2;
     }
 
-    /// Changes a partition. Fields that are null or have their default value do not change.
+    /// Changes a partition. A null or default value in a field means "no change".
     message PartitionChangeRecord key 5, versions 0-2, flexible 0+ {
         partition_id: PartitionIndex, 0+, default PartitionIndex(-1);
         topic_id: TopicId, 0+;

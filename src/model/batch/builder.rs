@@ -30,8 +30,8 @@ pub struct BatchSettings {
     pub is_transactional: bool,
     /// True if its records are control records.
     pub is_control: bool,
-    /// The time until which tombstones and transaction markers are kept (KIP-534). Stored as the base timestamp, which
-    /// the records' timestamps are then relative to. Only compaction sets it.
+    /// The time until which tombstones and transaction markers are kept (KIP-534); set only by compaction. The header
+    /// stores this time as the base timestamp, so the records' timestamps are relative to it.
     pub delete_horizon: Option<Timestamp>,
     /// Overrides the last offset delta in the header. Compaction uses it to preserve a batch's offset and sequence
     /// range when the last record is removed.

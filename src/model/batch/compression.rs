@@ -7,8 +7,8 @@ use std::io::{Read, Write};
 
 use super::{BatchError, Compression, gzip, lz4, xerial};
 
-/// Compresses `bytes`. `level` is specific to the codec (`compression.gzip.level`, ...); `None` is its default. Snappy
-/// has no levels. lz4 accepts a level but always uses fast mode, which every reader understands.
+/// Compresses `bytes`. `level` is specific to the codec (`compression.gzip.level`, ...); `None` selects the default.
+/// The level is ignored for snappy, which has no levels, and for lz4, which always uses fast mode here.
 ///
 /// # Errors
 /// [`BatchError::Compress`] when the codec rejects the level or fails.
@@ -112,8 +112,8 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
             let failed = |_| BatchError::Decompress(codec);
             let mut decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(failed)?;
             if !has_wide_window(bytes) {
-                // `has_wide_window` inspects only the first frame, so have the decoder reject later frames with a
-                // window above 8 MiB.
+                // `streaming_limit` checks the window of the first frame only. Have the decoder reject later frames
+                // with a window above 8 MiB, which would bypass that check.
                 decoder.window_log_max(WINDOW_LOG).map_err(failed)?;
             }
             Box::new(decoder)
@@ -121,11 +121,11 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
     })
 }
 
-/// log2 of the largest zstd window that every decoder must support, 8 MiB (RFC 8878); levels 20 and above use up to 128
-/// MiB.
+/// The base-2 logarithm of 8 MiB, the zstd window size that RFC 8878 recommends every decoder support. A larger window
+/// is called "wide" here. Compression levels 20 and above use windows of up to 128 MiB.
 const WINDOW_LOG: u32 = 23;
-/// Maximum decompressed size of a streamed frame with a window above 8 MiB. This bounds memory use, since the window
-/// only fills as output is produced.
+/// Maximum decompressed size when streaming a zstd frame with a wide window. The window holds only past output, so
+/// limiting the output also limits the decoder's memory use.
 const MAX_WIDE_WINDOW_CONTENT: usize = 32 << 20;
 
 /// Returns the maximum decompressed size for streaming: `limit`, or less if the codec would need a large window.

@@ -115,8 +115,8 @@ impl EndTransactionMarker {
         }))
     }
 
-    /// Returns a batch with this marker for `producer_id` and its epoch. Its base offset is 0, and is patched when the
-    /// batch is appended (`MemoryRecords.withEndTransactionMarker`).
+    /// Returns a control batch that holds this marker for the given producer
+    /// (`MemoryRecords.withEndTransactionMarker`). The base offset is 0 until the batch is appended to the log.
     pub fn batch(&self, producer_id: ProducerId, producer_epoch: ProducerEpoch) -> Result<bytes::Bytes, BatchError> {
         let settings = BatchSettings {
             producer_id,

@@ -120,12 +120,12 @@ impl<'a> Batch<'a> {
         self.0.len()
     }
 
-    /// Returns the offset of the first record that the batch was written with; compaction may have removed that record.
+    /// Returns the offset of the batch's original first record, which compaction may have removed since.
     pub fn base_offset(&self) -> Offset {
         Offset(i64::from_be_bytes(self.array(0)))
     }
 
-    /// Returns the offset of the last record.
+    /// Returns the offset of the batch's original last record, which compaction may have removed since.
     pub fn last_offset(&self) -> Offset {
         Offset(self.base_offset().0.saturating_add(i64::from(self.last_offset_delta())))
     }
@@ -251,7 +251,7 @@ impl<'a> Batch<'a> {
 fn length_of(bytes: &[u8]) -> Result<usize, BatchError> {
     let field: [u8; 4] = bytes.get(8..LOG_OVERHEAD).and_then(|b| b.try_into().ok()).ok_or(BatchError::Truncated)?;
     let length = i32::from_be_bytes(field);
-    // Reject a length below 14 bytes, that of the smallest message in any format (`LegacyRecord.RECORD_OVERHEAD_V0`).
+    // No record format allows a length below 14 bytes (`LegacyRecord.RECORD_OVERHEAD_V0`).
     if length < 14 {
         return Err(BatchError::Length(length));
     }

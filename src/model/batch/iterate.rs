@@ -24,8 +24,8 @@ pub struct PartialRecord {
 /// Calls `visit` for every record of `batch`, in order, and checks that the record count matches the header and that no
 /// bytes are left over.
 ///
-/// Compressed records are decompressed as a stream, in constant memory except for the codec's window. A zstd frame with
-/// a window beyond 8 MiB may expand to at most 32 MiB.
+/// Compressed records are decompressed as a stream, so memory use depends on the codec's window or block size. For a
+/// zstd frame with a window above 8 MiB, `limit` is capped at 32 MiB.
 ///
 /// # Errors
 /// [`BatchError::Records`] for malformed records, [`BatchError::TooLarge`] when they exceed `limit` bytes,

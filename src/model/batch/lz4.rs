@@ -1,6 +1,6 @@
-//! Decompresses exactly the lz4 frames that Apache Kafka's decoder reads (`Lz4BlockInputStream`): a batch that Java
-//! consumers cannot read would stall them forever. So a frame's blocks must be independent and the end mark must be
-//! present. Bytes after the end mark are ignored.
+//! Decompresses lz4 frames, accepting only those that Apache Kafka's decoder (`Lz4BlockInputStream`) accepts. Any other
+//! frame would stall Java consumers forever if it reached the log. A frame must have independent blocks and an end
+//! mark. Bytes after the end mark are ignored.
 
 use std::hash::Hasher;
 use std::io::{self, Read};

@@ -4,8 +4,8 @@ use super::header::{ATTRIBUTES_AT, CRC_AT, MAX_TIMESTAMP_AT};
 use super::{HEADER_LENGTH, LEADER_EPOCH_AT, TimestampType, crc32c};
 use crate::{LeaderEpoch, Offset, Timestamp};
 
-/// Sets the base offset and the leader epoch, which the CRC does not cover, in the batch at the start of `batch`. Does
-/// nothing if `batch` is shorter than a header.
+/// Sets the base offset and the leader epoch in the header at the start of `batch`. The CRC covers neither field, so it
+/// stays valid. Does nothing if `batch` is shorter than a header.
 pub fn patch_base_offset_and_epoch(batch: &mut [u8], base_offset: Offset, epoch: LeaderEpoch) {
     if batch.len() >= HEADER_LENGTH {
         batch[..8].copy_from_slice(&base_offset.0.to_be_bytes());

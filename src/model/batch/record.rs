@@ -69,7 +69,7 @@ impl<'a> Record<'a> {
         Self::read_inside(cursor.take(length)?)
     }
 
-    /// Reads the record that fills `bytes`, without its length prefix.
+    /// Reads a record from `bytes`, which must hold exactly one record without its length prefix.
     pub(super) fn read_inside(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let mut inside = Cursor { rest: bytes };
         inside.u8()?; // Skip the attributes byte, which Kafka does not use.
@@ -111,7 +111,7 @@ pub struct Payload<'a> {
 ///
 /// # Errors
 /// [`BatchError::TooLarge`] as soon as they exceed `limit` bytes; memory is allocated only for bytes that were really
-/// decompressed. [`BatchError::Decompress`] and [`BatchError::Compression`] for damaged bytes.
+/// decompressed. [`BatchError::Decompress`] for damaged bytes, [`BatchError::Compression`] for an unknown codec.
 pub fn payload<'a>(batch: &Batch<'a>, limit: usize) -> Result<Payload<'a>, BatchError> {
     let bytes = match batch.compression()? {
         Compression::None => Cow::Borrowed(batch.payload()),

@@ -168,7 +168,7 @@ async fn handshakes_count_towards_the_limit_of_their_address() {
 }
 
 #[tokio::test]
-async fn file_chunks_arrive_unchanged_where_files_cannot_be_sent_directly() {
+async fn file_chunks_arrive_unchanged_without_sendfile() {
     let dir = tempfile::tempdir().unwrap();
     let content: Vec<u8> = (0..3_000_000u32).map(|i| (i / 7) as u8).collect();
     let path = dir.path().join("log");

@@ -108,7 +108,7 @@ async fn the_request_size_limit_can_be_lowered_per_connection() {
 fn a_client_that_never_stops_sending_gets_its_response() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let limits = Limits { requests_in_flight: usize::MAX, request_bytes_in_flight: u64::MAX, ..Limits::default() };
-    // Use a large socket buffer to avoid short reads: after one, the runtime assumes that the socket is drained.
+    // Use a large socket buffer to avoid short reads, which make Tokio assume that the socket is drained.
     let options = host::net::SocketOptions { receive_buffer_bytes: 1 << 20, ..Default::default() };
     let setup = runtime.block_on(async { serve_with(limits, &[("PLAINTEXT", false)], options) });
     let mut client = std::net::TcpStream::connect(setup.addresses[0]).unwrap();

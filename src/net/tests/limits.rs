@@ -21,7 +21,7 @@ async fn an_invalid_request_size_closes_the_connection() {
 }
 
 #[tokio::test]
-async fn an_announced_length_reserves_no_memory() {
+async fn the_declared_request_size_is_not_allocated_up_front() {
     let setup = serve(Limits::default());
     let mut hostile = Vec::new();
     for _ in 0..100 {
@@ -43,7 +43,7 @@ async fn slow_incomplete_frames_do_not_starve_other_clients() {
     let mut hostile = Vec::new();
     for i in 0..200u32 {
         let mut client = setup.client().await;
-        // Send only part of a frame: of a 60 kB frame on every fourth connection, and of a 1 MiB frame on the rest.
+        // Send an incomplete frame. Its declared size is 60 kB on every fourth connection, and 1 MiB on the rest.
         let (len, part) = if i % 4 == 0 { (60_000, 50_000) } else { (1 << 20, 100_000) };
         client.raw(&[&u32::to_be_bytes(len)[..], &vec![7; part]].concat()).await;
         hostile.push(client);
@@ -158,7 +158,7 @@ async fn max_connections_per_ip_is_enforced_and_may_change() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn max_connections_is_enforced_in_favour_of_brokers() {
+async fn at_max_connections_a_new_client_waits_but_a_broker_evicts_a_client() {
     let limits = Limits { max_connections: 2, connections_max_idle_ms: -1, ..Limits::default() };
     let setup = serve_on(limits, &[("CLIENT", false), ("BROKER", true)]);
     let (mut quiet, mut busy) = (setup.client().await, setup.client().await);
@@ -183,7 +183,7 @@ async fn max_connections_is_enforced_in_favour_of_brokers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_waits_for_pending_responses_within_the_grace_period() {
+async fn stopping_the_server_waits_for_pending_responses_within_the_grace_period() {
     for answered in [true, false] {
         let setup = serve(Limits { connections_max_idle_ms: -1, ..Limits::default() });
         let mut idle = setup.client().await;
@@ -227,7 +227,7 @@ async fn a_reauthentication_may_wait_behind_a_delayed_response() {
     // Start to re-authenticate, which limits the size of requests again.
     client.send(SHORT, &[9]).await;
     setup.service.handled(2).await;
-    // Let the time for a login pass: wait until a client that connects now is closed.
+    // Let `login_ms` elapse: open a new SASL connection and wait for the server to close it.
     assert_eq!(setup.client_of(1).await.response().await, None);
     setup.service.release(1).await;
     assert!(client.response().await.is_some());

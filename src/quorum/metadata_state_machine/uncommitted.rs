@@ -23,8 +23,9 @@ pub(crate) enum InvalidBatches {
     Epoch { at: Offset, found: LeaderEpoch, least: LeaderEpoch, most: LeaderEpoch },
 }
 
-/// Returns the whole batches at the start of `bytes`. They must continue a log that ends at `log_end`, with epochs up
-/// to `epoch`. A partial batch after them is ignored, since a fetch response may end with one.
+/// Returns the whole batches at the start of `bytes`. Their offsets must be contiguous from `log_end`, and their epochs
+/// must neither decrease nor exceed `epoch`. A partial batch after them is ignored, since a fetch response may end with
+/// one.
 pub(crate) fn check_batches(
     bytes: &Bytes,
     log_end: OffsetAndEpoch,

@@ -131,7 +131,7 @@ impl Fetcher {
         let known = self.status.borrow().epoch;
         if epoch < known {
             return Err(ApplyError::BadResponse(format!(
-                "response from a controller of epoch {epoch}, but epoch {known} has started"
+                "the controller responded with stale leader epoch {epoch}; the latest known epoch is {known}"
             )));
         }
         self.status.send_if_modified(|status| {

@@ -33,7 +33,7 @@ impl From<StateMachineError> for ApplyError {
     }
 }
 
-/// The files of an observer.
+/// An observer's local metadata log, snapshots and `quorum-state` file.
 pub(super) struct LogReplica {
     state_machine: Arc<Mutex<MetadataStateMachine>>,
     publisher: Arc<ImagePublisher>,
@@ -107,7 +107,7 @@ impl LogReplica {
         }
         if to >= log_end.end {
             let what =
-                format!("epoch {epoch} ends at {end} on the leader, which truncates nothing in a log that ends at ");
+                format!("nothing to truncate: diverging epoch {epoch} ends at {end}, and the local log ends at ");
             return Err(ApplyError::BadResponse(format!("{what}{} in epoch {}", log_end.end, log_end.epoch)));
         }
         tracing::info!(from = to.0, end = log_end.end.0, "truncated uncommitted metadata");

@@ -3,9 +3,14 @@
 //! A voter asks for pre-votes before it starts a term (KIP-996), so that a voter that rejoins after a network partition
 //! does not depose the leader.
 //!
-//! States: *following* (wait for the leader's messages) → (timeout) *backoff* (other voters go first) → *pre-vote* → (a
-//! majority grants it) *candidate* → leader, or *backoff* again. EndQuorumEpoch from the leader skips the backoff and
-//! the pre-vote.
+//! A voter goes through these states:
+//!
+//! 1. *Following*: it receives the leader's messages, until the leader times out.
+//! 2. *Backoff*: it waits for its turn, so that the voters do not all become candidates at once.
+//! 3. *Pre-vote*: it continues if a majority grants the pre-vote, and otherwise backs off again.
+//! 4. *Candidate*: it becomes the leader if it wins the election, and otherwise backs off again.
+//!
+//! A voter that receives EndQuorumEpoch from the leader skips the backoff and the pre-vote.
 
 use std::sync::Arc;
 
@@ -23,7 +28,8 @@ pub(crate) struct ElectionTimer {
     journal: Arc<Journal>,
     /// When to start an election, if a resigning leader has asked this voter to succeed it.
     stand_at: Mutex<Option<Instant>>,
-    /// After granting a pre-vote, this voter defers to the candidate for a while. Holds the deadline and the candidate.
+    /// Set when this voter grants a pre-vote: the time until which it postpones its own election, and the candidate
+    /// that asked.
     yields_to: Mutex<Option<(Instant, NodeId)>>,
     wake: Notify,
 }
@@ -74,14 +80,14 @@ impl ElectionTimer {
             } else if let (Some(until), None) = (yields_to, stand_at) {
                 next = until.plus_ms(self.backoff_ms(leader));
             } else if let (false, None) = (is_time, stand_at) {
-                // `suspect` ended the wait early. Back off before the pre-vote: the other voters notice a dead leader
-                // at the same moment, and votes of the previous election may still be in flight.
+                // `suspect()` woke this task before the timer fired. Back off before the pre-vote: the other voters
+                // notice a dead leader at the same moment, and votes of the previous election may still be in flight.
                 next = next.min(now.plus_ms(self.backoff_ms(leader)).max(votes_until));
             } else {
                 let stands = stand_at.is_some() || self.pre_vote(raft).await && !self.must_yield();
                 *self.stand_at.lock() = None;
                 if stands {
-                    tracing::info!(node = self.peers.me.0, "starts an election for the active controller");
+                    tracing::info!(node = self.peers.me.0, "starting an election for the active controller");
                     if raft.trigger().elect().await.is_err() {
                         return;
                     }
@@ -109,8 +115,8 @@ impl ElectionTimer {
         }
     }
 
-    /// Returns the backoff before an election. Voters are staggered in order, starting after the last leader, to avoid
-    /// split votes. Jitter separates voters that disagree on who the last leader was.
+    /// Returns the backoff before an election. To avoid split votes, voters take turns in node id order, starting with
+    /// the one after the last leader. Jitter separates voters that disagree on who the last leader was.
     fn backoff_ms(&self, leader: Option<NodeId>) -> u64 {
         let voters = &self.peers.voters;
         let spread = self.peers.spread_ms();

@@ -11,8 +11,8 @@ use openraft::{EntryPayload, Membership};
 use super::{Entry, LogId, Members, log_id, term};
 use crate::codec::{Malformed, Reader, Writer};
 
-/// The records of an entry: whole batches with their offsets, epoch and timestamps, so that applying them needs no
-/// clock and writes the same bytes on every controller.
+/// The records of an entry, as complete batches. Their offsets, epoch and timestamps are already assigned, so every
+/// controller writes the same bytes when it applies them.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Proposal {
     /// The base offset of the first batch. The batches are applied only if the metadata log ends at this offset.
@@ -58,7 +58,7 @@ const BLANK: u8 = 0;
 const RECORDS: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
-/// Returns the approximate size of an entry in bytes, for limits.
+/// Returns the approximate size of an entry in bytes, for enforcing size limits.
 pub(crate) fn size(entry: &Entry) -> usize {
     const FRAME: usize = 32;
     match &entry.payload {

@@ -1,5 +1,5 @@
-//! The leader's heartbeats. They use a connection of their own, so that large transfers do not delay them, and carry
-//! the commit index to voters that missed it.
+//! The leader's heartbeats. They use a separate connection from replication, so that large transfers do not delay them.
+//! They also keep each voter's commit index up to date.
 //!
 //! A heartbeat is an empty AppendEntries. Its commit index comes from openraft, which does not respond while the disk
 //! hangs. A leader with a hung disk therefore sends no heartbeats, and the other voters elect a leader that can write.
@@ -82,7 +82,8 @@ async fn send(
 ) {
     let (sent_at, last) = (clock::monotonic(), journal.last());
     match peers.request(target, &Message::Append(beat), peers.timeout_ms(target)).await {
-        // Trigger one of openraft's own heartbeats: openraft steps down only when it sees the higher vote itself.
+        // Another election has taken place. Make openraft send a heartbeat of its own, because it steps down only if it
+        // receives this response itself.
         Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(_))) => {
             let _ = raft.trigger().heartbeat().await;
         }

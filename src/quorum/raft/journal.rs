@@ -65,7 +65,8 @@ impl Journal {
         Ok(Self { files: Mutex::new(files), only_voter: AtomicBool::new(false), memory: RwLock::new(memory) })
     }
 
-    /// Notes that this is the only voter, so entries without records can be deferred until the next write.
+    /// Marks this node as the only voter. Entries without records are then buffered until the next entry with records
+    /// is written.
     pub(crate) fn set_only_voter(&self) {
         self.only_voter.store(true, Ordering::Relaxed);
     }
@@ -87,7 +88,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Appends entries. They are on disk when this returns, except that a sole voter defers entries without records.
+    /// Appends entries. They are on disk when this returns, unless this node is the only voter and none of them has
+    /// records.
     pub(crate) fn append(&self, entries: Vec<Entry>) -> io::Result<()> {
         let mut files = self.files.lock();
         let empty = entries.iter().all(|entry| matches!(entry.payload, openraft::EntryPayload::Blank));

@@ -1,7 +1,7 @@
 //! Measurements of the link to another voter, which determine timeouts and message sizes.
 //!
-//! Because timeouts adapt, controllers in one room notice a lost message quickly, while controllers on three continents
-//! wait long enough for a response.
+//! Timeouts adapt to the round-trip time. A lost message is thus detected quickly within a data center, and requests
+//! between distant regions do not time out too early.
 
 /// Minimum timeout: a busy machine or a lost packet may delay a response this long.
 const MIN_TIMEOUT_MS: u64 = 300;

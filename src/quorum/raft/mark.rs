@@ -27,8 +27,8 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    /// Returns true if the log up to here is known to be committed. A log that Apache Kafka wrote is confirmed only
-    /// when a later entry is committed.
+    /// Returns true if the log up to here is known to be committed. A log that Apache Kafka wrote may have an
+    /// uncommitted tail, so it is unconfirmed until a later entry is committed.
     pub(crate) fn is_confirmed(&self) -> bool {
         self.id.is_none() || self.id != synthetic_log_id(self.position)
     }
@@ -40,11 +40,11 @@ impl Mark {
 pub(crate) struct Marks {
     pub(crate) base: Mark,
     pub(crate) incoming: Option<Mark>,
-    /// The local log, while it is waiting to be replaced by the leader's log that `base` describes.
+    /// Set while the local log is waiting to be replaced by the leader's log. `base` then describes the leader's log.
     pub(crate) replaces: Option<ReplacedLog>,
 }
 
-/// The local log, after this voter has accepted a leader's log in its place.
+/// A local log that is waiting to be replaced by a leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplacedLog {
     /// The end of the local log when the leader's log was accepted. If the end has moved, Apache Kafka has written to

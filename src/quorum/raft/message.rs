@@ -29,8 +29,8 @@ pub enum MessageError {
     /// The sender is not a voter, or its directory id differs from the one in the VotersRecord.
     #[error("the sender is not a voter")]
     NotAVoter,
-    /// The message's term is implausibly high. Accepting it could use up the terms, which must fit in Kafka's 31-bit
-    /// leader epochs. No election is possible after the last term.
+    /// The message's term is implausibly high. Terms must fit in Kafka's 31-bit leader epochs, so accepting it could
+    /// leave no terms for future elections.
     #[error("term {term} is too far ahead of {known}")]
     TermTooHigh {
         /// The term of the message.
@@ -87,11 +87,11 @@ pub(crate) enum Message {
         term: u64,
     },
     EndQuorumEpochResponse,
-    /// A response to `Append`: its entries do not continue the log that the follower inherited from Apache Kafka. The
-    /// leader must send the whole log instead.
+    /// Rejects an `Append` because the follower's log, which Apache Kafka wrote, diverges from the leader's. The leader
+    /// must send the whole log instead.
     DivergingLog,
-    /// One part, starting at byte `at` of `total`, of a message too long to send in one piece. The last part is
-    /// answered with the response to the whole message.
+    /// One part of a message that is too large to send at once. `at` is the part's byte position, and `total` is the
+    /// size of the message. The last part is answered with the response to the whole message.
     Part {
         vote: Vote,
         transfer: u64,

@@ -78,7 +78,7 @@ impl PeerClient {
         });
     }
 
-    /// Sends a snapshot chunk by chunk, continuing at the position that each response reports. Returns the receiver's
+    /// Sends a snapshot chunk by chunk. Each response says where the next chunk must start. Returns the receiver's
     /// vote, which is higher than `vote` if the receiver knows of a newer leader.
     async fn send(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Vote, SendError> {
         let (state_machine, job) = (self.network.state_machine.clone(), snapshot.clone());
@@ -114,7 +114,7 @@ impl PeerClient {
                 }
             }
             if tries >= MAX_TRIES {
-                return Err(SendError::Remote(io::Error::other("the other voter makes no progress with the snapshot")));
+                return Err(SendError::Remote(io::Error::other("the snapshot transfer to the other voter stalled")));
             }
         }
     }
@@ -126,7 +126,7 @@ enum SendError {
     Remote(io::Error),
 }
 
-/// Opens the file of a snapshot, and writes it first if needed. Returns `None` for the snapshot of an empty log.
+/// Writes a snapshot to a file if necessary, and opens the file. Returns `None` for the snapshot of an empty log.
 fn snapshot_file(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,

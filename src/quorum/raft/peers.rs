@@ -33,7 +33,8 @@ struct PeerState {
     /// The time when this voter last became the leader.
     leads_since: Option<Instant>,
     leader: LeaderContact,
-    /// Voters whose process has ended, and that have not been leader since.
+    /// Voters whose process seems to have ended. A voter is removed from the set when it next sends a message as the
+    /// leader.
     gone: BTreeSet<NodeId>,
     /// A term, and the voters that voted for this node in it.
     granted: (u64, BTreeSet<NodeId>),
@@ -116,7 +117,7 @@ impl Peers {
         let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
         let (from, message) = Message::decode(&response).map_err(|e| invalid(e.to_string()))?;
         if from.cluster != self.cluster || from.from != target || from.to != self.me {
-            return Err(invalid(format!("{target} responded as another node")));
+            return Err(invalid(format!("the response from voter {target} has the wrong cluster id or node id")));
         }
         Ok(message)
     }
@@ -151,14 +152,14 @@ impl Peers {
         self.for_majority(|link| link.timeout_ms(self.election.longest_vote_ms()))
     }
 
-    /// Returns the spread of the voters' election timers: long enough for a voter to hear from the previous candidate
-    /// before its own timer fires.
+    /// Returns the time span over which the voters' election timers are staggered. The span grows with the round-trip
+    /// time, so that one candidate's request can arrive before the next voter's timer fires.
     pub(crate) fn spread_ms(&self) -> u64 {
         self.election.spread_ms(self.for_majority(|link| link.round_trip_ms()))
     }
 
-    /// Returns the time needed to reach a majority: the largest `time` among the fastest peers that form a majority
-    /// together with this voter.
+    /// Returns the time needed to hear from a majority, assuming that each peer takes `time` to respond. This voter
+    /// counts toward the majority.
     fn for_majority(&self, time: impl Fn(LinkStats) -> u64) -> u64 {
         let mut times: Vec<u64> = self.others().map(|node| time(self.link(node))).collect();
         times.sort_unstable();
@@ -225,8 +226,8 @@ impl Peers {
         state.leads_since = Some(clock::monotonic());
     }
 
-    /// Returns true if a majority, including this voter, responded within the last `window` milliseconds, or if the
-    /// term is younger than that.
+    /// Returns true if a majority, including this voter, responded within the last `window` milliseconds. Also returns
+    /// true if this voter became the leader within that window.
     pub(crate) fn majority_within(&self, now: Instant, window: u64) -> bool {
         let state = self.state.lock();
         let fresh = |node: &NodeId| state.followers.get(node).is_some_and(|one| now.ms_since(one.at) < window);

@@ -18,7 +18,8 @@ use crate::foreign_log;
 use crate::metadata_state_machine::{self, MetadataSnapshot, MetadataStateMachine};
 use crate::snapshot_download::SnapshotDownload;
 
-/// How far a message's term may be ahead of this voter's: enough for one missed election per second for eleven days.
+/// How far a message's term may be ahead of this voter's. Even at one election per second, a voter would have to be
+/// offline for over eleven days to fall this far behind.
 const MAX_MISSED_ELECTIONS: u64 = 1_000_000;
 
 /// Handler of the other voters' requests.
@@ -158,8 +159,8 @@ impl Server {
         sent.into_iter().any(is_foreign) && self.state_machine.lock().is_unconfirmed()
     }
 
-    /// Recognizes a leader by persisting its vote, without appending any entries. Returns the newer vote if this voter
-    /// knows one.
+    /// Accepts a leader by persisting its `vote` (term and node id), without appending any entries. If this voter
+    /// already knows a newer vote, returns that one instead.
     async fn accept_leader(&self, vote: Vote) -> Result<Option<Vote>, MessageError> {
         let empty = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         match self.raft.append_entries(empty).await.map_err(|_| MessageError::Unavailable)? {

@@ -19,7 +19,7 @@ type Failed = StorageError<u64>;
 pub(crate) struct StateMachineAdapter {
     state_machine: Arc<Mutex<MetadataStateMachine>>,
     publisher: Arc<ImagePublisher>,
-    /// Set when the voter has restarted, and the state machine belongs to a new openraft instance.
+    /// Set when the voter restarts within the process. The state machine then belongs to a new openraft instance.
     retired: Arc<AtomicBool>,
 }
 

@@ -29,7 +29,8 @@ pub(crate) struct Store {
     votes: Arc<Mutex<Votes>>,
 }
 
-/// The vote in `quorum-state` and the latest vote in memory. They may differ in whether the election has been won.
+/// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: it is not rewritten immediately
+/// when the candidate wins.
 struct Votes {
     static_voters: Option<Vec<NodeId>>,
     written: Option<QuorumState>,
@@ -45,8 +46,8 @@ impl Store {
         static_voters: Option<Vec<NodeId>>,
     ) -> io::Result<Self> {
         let written = QuorumState::read(dir)?;
-        // Start at no less than the log's last term, even if `quorum-state` is missing, so that no term gets a second
-        // leader.
+        // Never start in a term older than that of the last entry, even if `quorum-state` is missing. Otherwise a
+        // second leader could be elected for a past term.
         let floor = journal.last().map(|id| Vote {
             leader_id: openraft::LeaderId { term: super::term(&id), voted_for: None },
             committed: false,
@@ -118,7 +119,7 @@ impl Votes {
     }
 }
 
-/// Returns the vote that binds this voter after a restart. The stored leader may have been replaced, so it is restored
+/// Restores this voter's vote from `quorum-state`. The leader in the file may no longer be the leader, so it is treated
 /// only as the candidate that this voter voted for.
 fn vote_of(state: &QuorumState) -> Vote {
     let term = u64::try_from(state.epoch.0).unwrap_or(0);

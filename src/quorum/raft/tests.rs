@@ -166,7 +166,7 @@ fn damage_before_the_last_chunk_is_an_error() {
 /// Earlier versions of Ottla named a journal file after the index of its first entry, plus a counter to keep the names
 /// unique.
 #[test]
-fn a_journal_with_legacy_file_names_is_continued() {
+fn a_journal_with_legacy_file_names_can_be_read_and_appended_to() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open(dir.path()).unwrap();
     journal.append(vec![records(1, 0, 0, 60_000)]).unwrap();

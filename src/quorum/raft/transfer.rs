@@ -38,7 +38,7 @@ impl Peers {
                     let received = usize::try_from(received).unwrap_or(total).min(total);
                     tries = if received > at { 0 } else { tries + 1 };
                     if tries >= MAX_TRIES || received == total {
-                        return Err(io::Error::other("the other voter makes no progress with the entries"));
+                        return Err(io::Error::other("the transfer of Raft entries to the other voter stalled"));
                     }
                     self.update_link(target, |link| link.on_transfer(end - at, sent_at.elapsed_ms()));
                     at = received;
@@ -56,7 +56,7 @@ impl Peers {
     }
 }
 
-/// Reassembles a message from its parts. There is one leader, and so one message at a time.
+/// Reassembles a message from its parts. Only the leader sends parts, so one buffer is enough.
 #[derive(Default)]
 pub(super) struct Reassembly(Mutex<PartialMessage>);
 

@@ -63,7 +63,7 @@ async fn a_killed_leader_is_replaced_within_a_second() {
     assert_eq!(image.topics().count(), 8, "no acknowledged topic should be lost");
 }
 
-/// Timestamps come from the active controller's clock, whichever task or thread reads it.
+/// Each voter has its own clock. Record timestamps must come from the active controller's, in every task and thread.
 #[tokio::test(start_paused = true)]
 async fn records_have_the_time_of_the_leader_that_wrote_them() {
     let mut cluster = Cluster::started().await;
@@ -97,7 +97,7 @@ async fn records_have_the_time_of_the_leader_that_wrote_them() {
 
 /// Both surviving voters are notified of the leader's death simultaneously and repeatedly.
 #[tokio::test(start_paused = true)]
-async fn repeated_suspicions_of_the_leader_cause_no_split_vote() {
+async fn repeated_reports_of_a_dead_leader_cause_no_split_vote() {
     let mut cluster = Cluster::started().await;
     for round in 0..20 {
         let node = cluster.leader().await.node();
@@ -203,7 +203,7 @@ async fn events_fail_without_a_majority() {
 
 /// The isolated leader is reachable again before it hears of its successor.
 #[tokio::test(start_paused = true)]
-async fn a_replaced_leader_is_not_active_again_in_its_old_epoch() {
+async fn a_replaced_leader_does_not_resume_its_old_epoch() {
     let cluster = Cluster::started().await;
     let leader = cluster.leader().await;
     register(&leader).await;
@@ -224,7 +224,7 @@ async fn a_replaced_leader_is_not_active_again_in_its_old_epoch() {
     cluster.stop_and_compare().await;
 }
 
-/// The leader continues its epoch if it has not been replaced.
+/// The quorum has an active controller again once the network heals: either the old leader or a newly elected one.
 #[tokio::test(start_paused = true)]
 async fn a_leader_is_active_again_after_contact_with_a_majority() {
     let cluster = Cluster::started().await;
@@ -268,7 +268,8 @@ async fn the_quorum_recovers_after_two_of_three_voters_restart() {
     assert_eq!(cluster.stop_and_compare().await.topics().count(), 3);
 }
 
-/// The follower returns before, during and after a pause in the leader's heartbeats.
+/// A leader without a majority periodically pauses its heartbeats. The test restarts a follower before, during and
+/// after such a pause.
 #[tokio::test(start_paused = true)]
 async fn the_quorum_recovers_when_one_of_two_dead_followers_returns() {
     for seconds in [3, 6, 10] {
@@ -361,7 +362,7 @@ async fn a_voter_that_lags_too_far_gets_a_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn observers_fetch_batches_and_diverging_epochs() {
+async fn an_observer_fetch_returns_batches_or_a_diverging_epoch() {
     let cluster = Cluster::started().await;
     let leader = cluster.leader().await;
     register(&leader).await;

@@ -85,8 +85,8 @@ impl ForeignLogs {
         panic!("the topic could not be created in five attempts");
     }
 
-    /// Starts all voters, and checks that their logs are equal and contain `committed` and all topics that were ever
-    /// published.
+    /// Starts all voters and checks that their logs become equal. The topics in `committed` must survive, and so must
+    /// every topic that a voter has published.
     async fn converge(mut self, committed: &[String]) -> Image {
         for node in ALL {
             if self.cluster.members[&node].running.is_none() {
@@ -160,7 +160,7 @@ async fn the_voter_without_the_committed_records_is_not_elected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_voter_with_more_records_of_the_same_epoch_is_truncated() {
+async fn a_voter_that_starts_late_truncates_its_extra_records_of_the_same_epoch() {
     for last in [written(9, &["a", "bb"]), written(9, &["a", "bb", "c", "d", "e", "f"])] {
         let mut all = ForeignLogs::new([written(9, &["a"]), written(9, &["a"]), last], [9; 3], [true; 3]).await;
         all.start(ONE).await;
@@ -172,7 +172,7 @@ async fn a_late_voter_with_more_records_of_the_same_epoch_is_truncated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_voter_with_an_uncommitted_newer_epoch_is_truncated() {
+async fn a_voter_that_starts_late_truncates_uncommitted_records_of_a_newer_epoch() {
     let newer = [written(9, &["a"]), written(12, &["x", "y"])].concat();
     let old = written(9, &["a", "bb"]);
     let mut all = ForeignLogs::new([old.clone(), old.clone(), newer], [12; 3], [true; 3]).await;
@@ -221,7 +221,7 @@ async fn an_unconfirmed_log_is_neither_published_nor_truncated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_program_may_continue_an_unconfirmed_log() {
+async fn another_program_may_append_to_an_unconfirmed_log() {
     let logs = [written(9, &["a"]), written(9, &["a"]), written(9, &["a", "bb"])];
     let mut all = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
     all.start(ONE).await;
@@ -264,7 +264,7 @@ async fn a_voter_with_only_a_snapshot_joins_the_others() {
     all.converge(&names(&full)).await;
 }
 
-/// Simulates the quorum of another program: its leaders, records and replication, as Raft allows them.
+/// The state that another program's quorum leaves behind after a random, valid Raft history.
 struct ForeignQuorum {
     logs: [Vec<TopicRecord>; 3],
     epochs: [i32; 3],

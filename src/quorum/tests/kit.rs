@@ -48,7 +48,8 @@ pub(super) struct Network {
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// If set, every pair of voters has a link of its own in each direction.
     links: Mutex<Option<Links>>,
-    /// If set, messages take up to this number of milliseconds, so that some overtake others, and some arrive twice.
+    /// If set, each message gets a random delay of up to this many milliseconds, which reorders messages. Some messages
+    /// also arrive twice.
     unreliable: Mutex<Option<(Dice, u64)>>,
 }
 
@@ -57,7 +58,7 @@ type Direction = (NodeId, NodeId, Channel);
 /// Locked while a message is being sent, so that a connection sends one message at a time.
 type SendLock = Arc<tokio::sync::Mutex<()>>;
 
-/// Links of limited rate: messages queue, and the connections of a link share its rate.
+/// Network links with limited bandwidth. All connections on a link share its bandwidth, so messages may queue.
 #[derive(Clone)]
 struct Links {
     delay: Duration,

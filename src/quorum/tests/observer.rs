@@ -148,7 +148,7 @@ async fn an_observer_follows_leader_changes_and_copies_the_log() {
         }
         reaches(&observer, leader.status().end).await;
         assert_eq!(observer.watch().borrow().image, leader.watch().borrow().image);
-        // Expect equal change histories, even if the leader has restarted and rebuilt part of its own from disk.
+        // Both nodes should list the same metadata changes, even if the leader reloaded some from disk at a restart.
         let history = observer.history().latest();
         assert!(history.len() > round && history == leader.history().latest(), "{history:?}");
         let status = observer.status();
@@ -284,7 +284,7 @@ async fn a_new_observer_starts_with_a_snapshot() {
 async fn a_snapshot_received_before_a_crash_replaces_the_log() {
     let (node, quorum) = with_snapshot().await;
     let id = quorum.latest_snapshot().unwrap();
-    // Try logs that end before the snapshot, have uncommitted records beyond it, or have a higher, uncommitted epoch.
+    // Try logs that end below or above the snapshot's end offset, both in its epoch and in a higher one.
     for (records, epoch) in [(5, 1), (id.end.0 + 9, 1), (id.end.0 + 9, 7), (5, 7)] {
         let copy = ObserverNode::formatted(|_| {});
         host::fs::create_dir_all(copy.metadata_dir()).unwrap();

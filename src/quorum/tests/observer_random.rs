@@ -11,7 +11,7 @@ use super::*;
 /// Number of fetches after which the history ends.
 const MAX_FETCHES: u32 = 150;
 
-/// The history of the controllers, as the present leader has it.
+/// The state of the simulated quorum, as its current leader sees it.
 struct History {
     dice: Dice,
     epoch: i32,

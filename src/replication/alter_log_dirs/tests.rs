@@ -202,7 +202,7 @@ fn records_that_a_new_leader_replaced_are_copied_again() {
 }
 
 #[test]
-fn the_controller_assigns_the_target_directory_before_the_logs_are_replaced() {
+fn the_controller_assigns_the_target_directory_before_the_logs_are_swapped() {
     let (current, target) = (DirectoryId::UNASSIGNED_DIR, DirectoryId::LOST_DIR);
     let mut promotion = Promotion::to(target);
     let assigned = |directory| AssignedDirectory::Directory(Some(directory));
@@ -213,8 +213,8 @@ fn the_controller_assigns_the_target_directory_before_the_logs_are_replaced() {
     assert_eq!(promotion.next(true, assigned(current)), PromotionStep::Wait);
     assert_eq!(promotion.next(false, assigned(target)), PromotionStep::Copy);
     assert_eq!(promotion.next(true, assigned(target)), PromotionStep::Replace);
-    // An assignment from before a restart may have been withdrawn since, so a new `Promotion` must request it again,
-    // even if the target directory is already assigned.
+    // After a restart, the assignment in the metadata may be out of date. A new `Promotion` must therefore request the
+    // assignment even if the metadata already shows the target directory.
     assert_eq!(Promotion::to(target).next(true, assigned(target)), PromotionStep::Assign);
     assert_eq!(Promotion::to(target).next(true, AssignedDirectory::Directory(None)), PromotionStep::Assign);
     assert_eq!(Promotion::to(target).next(true, AssignedDirectory::Unsupported), PromotionStep::Replace);

@@ -29,7 +29,7 @@ pub(super) struct Cache {
 #[derive(Debug)]
 pub(super) struct Entry {
     session: Arc<Mutex<FetchSession>>,
-    /// True for a follower. Follower sessions take priority over consumer sessions in eviction.
+    /// True for a follower's session, which may evict consumer sessions from a full cache.
     privileged: bool,
     created: Timestamp,
     last_used: Timestamp,
@@ -37,8 +37,8 @@ pub(super) struct Entry {
     size: usize,
 }
 
-/// How valuable a session is, as its eviction key: privileged, number of partitions, session id. Orders consumers
-/// before followers, smaller sessions before larger ones.
+/// A session's eviction key: (privileged, number of partitions, session id). The least valuable sessions sort first:
+/// consumers before followers, then smaller before larger.
 type Value = (bool, usize, i32);
 
 /// The idle time after which a session is stale, in milliseconds. A new session is also protected from eviction for

@@ -109,8 +109,8 @@ impl Fetcher {
             self.changed.clear();
             self.sent.extend(self.partitions.iter().filter_map(|(key, it)| Some((*key, it.request(now)?))));
             let mut partitions: Vec<_> = self.sent.iter().map(|(key, request)| (*key, *request)).collect();
-            // The leader fills its response in the order of the request. Put the partitions that received records most
-            // recently last, so that their backlog cannot starve the others (`PartitionStates`).
+            // The leader fills its response in the order of the request. Start with the partitions that have gone
+            // longest without records, so that partitions with a backlog cannot starve them (`PartitionStates`).
             partitions.sort_by_cached_key(|(key, _)| self.partitions.get(key).map(|it| it.last_advance));
             return (!partitions.is_empty()).then(|| self.build(partitions, Vec::new()));
         }
@@ -183,12 +183,12 @@ impl Fetcher {
         ((sent.fetch_offset, sent.leader_epoch, sent.last_fetched_epoch) == current).then_some(follower)
     }
 
-    /// Changes the state of a partition, if it is still in the leader epoch `epoch`, and returns the result of
-    /// `change`.
+    /// Applies `change` to a partition's follower state and returns the result. `log_start` is the follower's current
+    /// log start offset.
     ///
-    /// Metadata may arrive while a response is processed, and a response from the old leader must not affect the new
-    /// leader epoch (`AbstractFetcherThread` compares `currentLeaderEpoch`). `log_start` is the current log start
-    /// offset.
+    /// Does nothing and returns `None` if the partition is no longer fetched in leader epoch `epoch`. The leader may
+    /// change while a response is being processed, and the old leader's response must then be ignored
+    /// (`AbstractFetcherThread` compares `currentLeaderEpoch`).
     pub fn update<T>(
         &mut self,
         key: TopicIdPartition,

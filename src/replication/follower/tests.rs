@@ -117,7 +117,7 @@ fn a_diverging_log_is_truncated_to_the_end_of_the_last_common_epoch() {
 }
 
 #[test]
-fn an_offset_out_of_range_is_resolved_by_the_leaders_offsets() {
+fn an_offset_out_of_range_is_reset_using_the_leaders_start_and_end_offsets() {
     let log = log_with(&[(1, 0)], 10);
     let out = PartitionResponse::Failed(ErrorCode::OffsetOutOfRange);
     assert_eq!(follow(&log).on_response(out, &log, backoff(0)), FollowerStep::ListOffsets);
@@ -172,7 +172,7 @@ fn shape(request: Option<FetchRequestData>) -> (i32, i32, Vec<i32>, Vec<i32>) {
     (request.session_id, request.epoch, indexes(requested), indexes(request.forgotten))
 }
 
-/// Returns a fetcher of the partitions 0 to 2 in session 77.
+/// Returns a fetcher for partitions 0 to 2, with fetch session id 77.
 fn fetcher() -> Fetcher {
     let mut fetcher = Fetcher::default();
     for index in 0..3 {

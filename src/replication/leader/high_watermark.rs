@@ -58,8 +58,8 @@ impl Leader {
         self.min_insync.min(self.followers.len() + 1)
     }
 
-    /// Returns true if a follower outside the ISR has caught up and is eligible to join. Such a follower holds back the
-    /// high watermark. Otherwise the follower might never reach the high watermark, which it must do to rejoin the ISR.
+    /// Returns true if a follower outside the ISR has caught up and is eligible to join. The high watermark waits for
+    /// such a follower. If it kept advancing, the follower might never reach it and so never rejoin the ISR.
     fn would_join_isr(&self, id: NodeId, progress: &Progress, now: Timestamp, brokers: &impl BrokerView) -> bool {
         progress.is_caught_up(self.end, now, self.lag_max_ms) && self.is_eligible(id, progress, brokers)
     }

@@ -4,11 +4,12 @@
 //!               expand, shrink             Altered, or a newer registration
 //!  no change  ------------------>  pending  ------------------------------>  no change
 //!                                  |     ^
-//!                                  +-----+  any other error: send the same change again
+//!                                  +-----+  retriable error: send the same change again
 //! ```
 //!
-//! OPERATION_NOT_ATTEMPTED and INELIGIBLE_REPLICA end a change too. After errors that imply a newer partition
-//! registration, such as FENCED_LEADER_EPOCH, the change stays pending until that registration arrives.
+//! OPERATION_NOT_ATTEMPTED and INELIGIBLE_REPLICA drop the pending change. Errors such as FENCED_LEADER_EPOCH mean that
+//! the leader's metadata is stale, so the change stays pending until newer metadata arrives. All other errors are
+//! retriable.
 
 use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, Timestamp};
 

@@ -20,8 +20,9 @@ pub struct FollowerFetch {
 pub(super) struct Progress {
     start: Offset,
     end: Offset,
-    /// The leader's log end offset at the follower's last fetch, and the time of that fetch. A follower that has
-    /// reached this offset by its next fetch was caught up at that time, even if the leader never stops appending.
+    /// The leader's log end offset at the follower's last fetch, and the time of that fetch. If the next fetch reaches
+    /// `leader_end`, the follower counts as caught up as of `fetched_at`. This lets a follower stay in the ISR while
+    /// the leader appends continuously.
     leader_end: Offset,
     fetched_at: Timestamp,
     caught_up_at: Timestamp,

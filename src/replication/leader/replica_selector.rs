@@ -28,8 +28,8 @@ impl Leader {
     }
 }
 
-/// Returns the most caught-up replica in the consumer's rack. Returns `None` if the leader is in that rack, or no
-/// replica is.
+/// Returns the most caught-up replica in the consumer's rack. Returns `None` if that rack contains the leader or has no
+/// candidate.
 pub fn closest_replica(
     rack: &str,
     leader_rack: Option<&str>,

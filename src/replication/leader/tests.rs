@@ -299,7 +299,7 @@ fn late_metadata_for_an_accepted_isr_change_does_not_drop_the_next_one() {
 }
 
 #[test]
-fn a_shrunken_isr_fails_an_append_with_acks_all() {
+fn an_acks_all_append_fails_if_the_isr_shrinks_below_min_insync_replicas() {
     let mut case = case(&[1, 2], 10, 10);
     let _ = case.append(11);
     let _ = case.fetch(2, 11);

@@ -103,7 +103,8 @@ impl ProducerStateEntry {
         Ok(())
     }
 
-    /// Checks the first sequence number: 0 in a new epoch, the next one in the same epoch.
+    /// Checks the batch's first sequence number. It must be 0 in a new epoch, and otherwise follow the last appended
+    /// sequence number.
     ///
     /// Any sequence number is accepted from a producer whose epoch is unknown: its state may have expired, or its
     /// records may have been deleted.

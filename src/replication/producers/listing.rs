@@ -18,7 +18,8 @@ pub struct ActiveProducer {
     pub coordinator_epoch: i32,
     /// The first offset of the open transaction, or -1.
     pub transaction_start: Offset,
-    /// The last data offset, or -1. Compaction keeps the batch at this offset (`lastRecordsOfActiveProducers`).
+    /// The offset of the producer's last data record in its current epoch, or -1. Compaction keeps the batch at this
+    /// offset (`lastRecordsOfActiveProducers`).
     pub last_data_offset: Offset,
 }
 

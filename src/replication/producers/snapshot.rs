@@ -21,7 +21,7 @@ pub enum SnapshotError {
     #[error("unsupported producer snapshot version {0}; only version 1 is supported")]
     Version(i16),
     /// The length does not match the number of rows.
-    #[error("the producer snapshot has {0} bytes, which does not match its number of rows")]
+    #[error("the producer snapshot has {0} bytes, which does not match the producer count in its header")]
     Length(usize),
     /// The checksum does not match.
     #[error("the producer snapshot is corrupt: stored checksum {stored:#010x}, computed checksum {computed:#010x}")]

@@ -119,7 +119,7 @@ fn a_partition_that_never_had_records_requires_sequence_0() {
 }
 
 #[test]
-fn only_batches_of_clients_have_their_sequence_numbers_checked() {
+fn only_client_batches_have_their_sequence_numbers_checked() {
     let mut log = Producers::default();
     log.append(&batch(3, 0, 1), Offset(0));
     let check =

@@ -1,8 +1,9 @@
 //! Verifications of transactions before their first append to the partition (KIP-890, `VerificationStateEntry`).
 //!
 //! The leader asks the transaction coordinator whether the transaction is open and includes the partition. Meanwhile a
-//! marker may end the transaction, and the next transaction may begin. Therefore each verification gets a random
-//! number, its guard. The first append must present that guard, and each marker invalidates the producer's guard.
+//! marker may end the transaction, and the next transaction may begin. To detect this race, each verification gets a
+//! random number called a guard. The first append must present that guard, and each marker invalidates the producer's
+//! guard.
 
 use model::{ProducerEpoch, ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
 
@@ -48,7 +49,8 @@ impl Producers {
     /// Otherwise the caller must ask the transaction coordinator to confirm the transaction, and then append with the
     /// returned check.
     ///
-    /// `sequence` is the first sequence number of the batch to append; `guard` is random.
+    /// `sequence` is the first sequence number of the batch to append; `guard` is a random number, used only if this
+    /// call starts a new verification.
     ///
     /// # Errors
     /// [`ProducerError::Epoch`] if the producer is fenced.
@@ -84,8 +86,8 @@ impl Producers {
     }
 
     /// Checks that the leader may append a batch of a transaction now. A data batch needs an open or verified
-    /// transaction. A late marker of transaction version 2 is rejected: it has the same epoch as the next transaction,
-    /// and would wrongly end that transaction (KAFKA-19999).
+    /// transaction. In transaction version 2, a marker has a higher epoch than the transaction it ends. A marker with
+    /// the same epoch as the open transaction thus belongs to the previous one, and is rejected (KAFKA-19999).
     pub(super) fn check_transaction(&self, batch: &BatchInfo, check: TransactionCheck) -> Result<(), ProducerError> {
         if !batch.is_transactional {
             return Ok(());

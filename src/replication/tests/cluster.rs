@@ -124,7 +124,7 @@ enum PendingStep {
     },
 }
 
-/// The delivery of a response.
+/// Options for delivering a fetch response to a follower.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
     /// True to deliver the newest response in flight, false for the oldest.
@@ -368,7 +368,7 @@ impl Cluster {
             Some(PendingStep::Responded { request, step, response }) => {
                 let high_watermark = match (step, response) {
                     (FollowerStep::Append, Response::Records { entries, high_watermark }) => {
-                        assert_eq!(request.fetch_offset, disk.end(), "{id} should append at its log end offset");
+                        assert_eq!(request.fetch_offset, disk.end(), "broker {id} should append at its log end");
                         entries.into_iter().for_each(|entry| disk.push(entry));
                         disk.high_watermark = disk.high_watermark.max(high_watermark.min(disk.end().0));
                         Some(high_watermark)
@@ -550,7 +550,7 @@ impl Cluster {
             broker.isr_change = Some(isr_change);
         }
         if let Some(high_watermark) = effects.high_watermark {
-            assert!(high_watermark.0 >= broker.disk.high_watermark, "the high watermark of {id} decreased");
+            assert!(high_watermark.0 >= broker.disk.high_watermark, "the high watermark of broker {id} decreased");
             broker.disk.high_watermark = high_watermark.0;
             let log = &broker.disk.log[..high_watermark.0 as usize];
             let known = log.len().min(self.committed.len());
@@ -563,7 +563,7 @@ impl Cluster {
         }
         // Check that no committed write is still parked: its produce request would wait until it times out.
         let forgotten = broker.writers.iter().find(|end| leader.acknowledged(**end).is_some());
-        assert_eq!(forgotten, None, "{id} has committed a record without waking its producer");
+        assert_eq!(forgotten, None, "broker {id} has committed a record without waking its produce request");
     }
 
     fn publish(&mut self) {

@@ -72,7 +72,7 @@ fn expired_samples_do_not_count() {
     assert_eq!(throttle.free_at(Timestamp(5_000)), Some(Timestamp(11_000)));
     assert!(!throttle.is_exceeded(Timestamp(11_000)));
     throttle.set_bound(0);
-    assert_eq!(throttle.free_at(Timestamp(11_000)), Some(Timestamp(16_000)), "quota 0 should wait for expiry");
+    assert_eq!(throttle.free_at(Timestamp(11_000)), Some(Timestamp(16_000)), "all samples should expire first");
 }
 
 #[test]

@@ -20,7 +20,8 @@ pub(super) fn validate(bytes: &Bytes, rules: &Rules, now: Timestamp) -> Result<V
     }
 }
 
-/// Returns the only batch of a partition in a Produce request (`ProduceRequest.validateRecords`).
+/// Returns a partition's batch from a Produce request, and checks that there is exactly one
+/// (`ProduceRequest.validateRecords`).
 fn only_batch<'a>(bytes: &'a Bytes, rules: &Rules) -> Result<Batch<'a>, ValidationError> {
     let mut batches = Batches::new(bytes);
     let batch = match batches.next() {

@@ -46,7 +46,8 @@ pub struct BatchInfo {
 }
 
 impl BatchInfo {
-    /// Reads the header of `batch`, which starts at `at`, and the marker of a control batch.
+    /// Reads the header of `batch`, and its marker if it is a control batch. `at` is the batch's position in the
+    /// buffer.
     pub fn of(batch: &Batch<'_>, at: usize) -> Result<Self, BatchError> {
         Ok(Self {
             at,

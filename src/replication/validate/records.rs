@@ -32,8 +32,8 @@ pub(super) fn validate(
     for_each_partial_record(batch, rules.max_decompressed_bytes, |record| validator.record(&record))
         .map_err(error_of)?;
     let uncompressed = source == Compression::None && codec == Compression::None;
-    // Rebuild the batch to change its codec, or to renumber records whose offsets are not consecutive. As in Kafka, the
-    // offsets are ignored if the batch is uncompressed and stays so.
+    // Rebuild the batch to change its codec, or to renumber records whose offsets are not consecutive. As in Kafka,
+    // record offsets are not checked if an uncompressed batch is stored uncompressed.
     let rebuild = codec != source || (!uncompressed && !validator.offsets_in_order);
     let largest = validator.finish()?;
     let append_time = (rules.timestamp_type == TimestampType::LogAppendTime).then_some(now);
@@ -182,8 +182,8 @@ fn rebuilt(
     level: Option<i32>,
     append_time: Option<Timestamp>,
 ) -> Result<Bytes, ValidationError> {
-    // Reject inconsistent producer fields, as Kafka's `MemoryRecordsBuilder` does. Kafka accepts the same fields in a
-    // batch that is not rebuilt.
+    // Reject inconsistent producer fields, as Kafka's `MemoryRecordsBuilder` does. Like Kafka, make this check only
+    // when a batch is rebuilt.
     let unwritable = |message: &str| ValidationError::new(ErrorCode::UnknownServerError, message);
     if batch.producer_id() == ProducerId::NONE {
         if batch.is_transactional() {

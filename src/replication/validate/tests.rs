@@ -1,4 +1,4 @@
-//! Which batches are rejected, with which error code, and which are converted.
+//! Tests of batch validation: rejections, their error codes, and conversions.
 
 mod hostile;
 

@@ -59,7 +59,7 @@ fn a_deny_acl_overrides_allow_acls() {
 }
 
 #[test]
-fn producers_need_one_topic_that_they_may_write_to() {
+fn producers_need_write_access_to_at_least_one_topic() {
     let authorizer = Authorizer::default();
     let may = |acls: &[_]| authorizer.authorize_any(&image(acls).acls, &client("a"), AclOperation::Write, Topic);
     assert!(!may(&[]));

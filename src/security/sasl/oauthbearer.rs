@@ -37,7 +37,7 @@ impl OAuthBearerServer {
     }
 }
 
-/// Returns the token in a client's message.
+/// Extracts the bearer token from a client's initial response; `None` if the message is malformed.
 pub fn bearer_token_in(message: &[u8]) -> Option<&str> {
     ClientMessage::parse(message).map(|message| message.token)
 }
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_parsed_as_by_apache_kafka() {
+    fn message_parsing_matches_apache_kafka() {
         let token = |message: &str| ClientMessage::parse(message.as_bytes()).map(|it| it.token.to_owned());
         for valid in [
             "n,,\x01auth=Bearer a.b-c==\x01\x01",

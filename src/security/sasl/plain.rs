@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_are_evaluated_as_by_apache_kafka() {
+    fn token_evaluation_matches_apache_kafka() {
         let evaluate = |token: &str| evaluate(token.as_bytes(), &Users).map_err(|error| error.to_string());
         assert_eq!(evaluate("\0alice\0a b"), Ok("alice".to_owned()));
         assert_eq!(evaluate("alice\0alice\0a b"), Ok("alice".to_owned()));

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_example_of_the_rfc_is_accepted() {
+    fn the_example_from_rfc_7677_is_accepted() {
         let nonce = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0".to_owned();
         let mut server = ScramServer::new(ScramMechanism::Sha256, nonce);
         let first = server.evaluate(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO", &User).unwrap();

@@ -1,9 +1,9 @@
 //! The checkpoints of one log directory, with an in-memory copy of what is on disk.
 //!
-//! A checkpoint is keyed by topic and partition and rarely written, so it can outlive the log that it describes, as
-//! when a topic is deleted and created again, or the log is truncated. Therefore the checkpoint is rewritten before the
-//! log's files change, so that a restart never applies a stale offset to them. A log whose offsets must be lowered
-//! registers a [`Limit`], and one write applies the pending limits of all logs.
+//! Checkpoints identify a log only by topic name and partition, and are rarely written. An entry therefore goes stale
+//! when its log is truncated, or its topic is deleted and recreated. In these cases the checkpoint is rewritten before
+//! the log's files change, so that a restart never uses a stale offset. A log whose offsets must be lowered registers a
+//! [`Limit`], and one write applies the pending limits of all logs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,9 +27,9 @@ pub struct DirCheckpoints {
 /// The highest offsets that the checkpoints may contain for a log.
 #[derive(Clone, Copy, Debug)]
 pub struct Limit {
-    /// The highest recovery point.
+    /// The upper bound for the recovery point.
     pub recovery_point: Offset,
-    /// The highest offset in all other checkpoints: the log end offset.
+    /// The upper bound for the other three checkpoints, normally the log end offset.
     pub end: Offset,
 }
 

@@ -114,8 +114,8 @@ impl Log {
     ///
     /// # Errors
     /// Nothing was appended, because the first batch is corrupt ([`AppendError::Batch`]), is below the log end offset
-    /// ([`AppendError::OutOfOrder`]), or has a later epoch ([`AppendError::LaterEpoch`]). Disk errors are as for
-    /// [`Log::append_as_leader`].
+    /// ([`AppendError::OutOfOrder`]), or has a leader epoch above `epoch` ([`AppendError::LaterEpoch`]). Disk errors
+    /// are as for [`Log::append_as_leader`].
     pub fn append_as_follower(
         &self,
         bytes: &[u8],
@@ -234,7 +234,8 @@ impl Log {
     }
 }
 
-/// Checks the batch at byte `at` of a fetch response from the leader of `epoch`, for a follower log that ends at `end`.
+/// Checks a batch fetched from the leader of `epoch`. `at` is the batch's byte position in the fetched records, and
+/// `end` is the lowest base offset that it may have.
 fn place_replicated(batch: &Batch<'_>, at: usize, end: Offset, epoch: LeaderEpoch) -> Result<PlacedBatch, AppendError> {
     let (base, written_in) = (batch.base_offset(), batch.leader_epoch());
     if written_in > epoch {

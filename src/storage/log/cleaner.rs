@@ -66,8 +66,8 @@ pub enum CleanStep {
 /// Why a compaction ended early. No data is lost, and segments that were already replaced stay replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
-    /// The log was truncated, deleted, moved or closed meanwhile.
-    #[error("the log has changed meanwhile")]
+    /// The log was truncated, deleted, moved or closed during the compaction, or compaction was switched off.
+    #[error("the log changed during the compaction")]
     Interrupted,
     /// The disk has no space for the compacted segments.
     #[error("no disk space for the compacted segments: {0}")]
@@ -128,7 +128,7 @@ pub struct Cleaning {
     cleaner_config: CleanerConfig,
     range: CleanableRange,
     now: Timestamp,
-    /// The maximum size of a compacted segment. A limit is needed because recompression can make records larger.
+    /// The size at which a compacted segment is rolled. Recompression can make the output larger than the input.
     pub(super) max_segment_bytes: u64,
     map: OffsetMap,
     transactions: Transactions,
@@ -186,7 +186,7 @@ impl Log {
             && checkpoint != range.first_dirty
         {
             let (dir, start) = (self.dir(), range.first_dirty);
-            // No warning with the delete policy: retention routinely moves the log start offset past the checkpoint.
+            // Do not warn if `cleanup.policy` includes `delete`: retention routinely deletes past the checkpoint.
             if !config.delete {
                 tracing::warn!(
                     dir = %dir.display(), %checkpoint, %start,
@@ -233,7 +233,7 @@ impl Log {
             return None;
         }
         let generation = range.generation;
-        // Give up after a policy change, pause or truncation. A later one bumps the generation, which `step` checks.
+        // Give up if compaction was switched off, paused or aborted. If that happens later, `step` detects it.
         if !self.config().compact || self.cleaning_paused.load(Ordering::Acquire) || self.is_aborted(generation) {
             self.cleaning.store(false, Ordering::Release);
             return None;

@@ -17,11 +17,11 @@ pub struct LogConfig {
     pub flush_messages: i64,
     /// `flush.ms`: sync unsynced records at this interval.
     pub flush_ms: i64,
-    /// `retention.bytes`: delete the oldest segments as long as at least this many bytes remain; no limit if negative.
+    /// `retention.bytes`: delete the oldest segments without shrinking the log below this size; no limit if negative.
     pub retention_bytes: i64,
     /// `retention.ms`: delete segments whose newest record is older than this; no limit if negative.
     pub retention_ms: i64,
-    /// `file.delete.delay.ms`: keep deleted files, renamed to `.deleted`, for this time.
+    /// `file.delete.delay.ms`: wait this long before removing a file that was renamed to `.deleted`.
     pub file_delete_delay_ms: i64,
     /// `cleanup.policy` contains `delete`.
     pub delete: bool,
@@ -34,8 +34,8 @@ pub struct LogConfig {
     /// `max.compaction.lag.ms`: compact once a dirty record is older than this. Also an upper bound for `segment.ms` of
     /// a compacted log, since the active segment is never compacted.
     pub max_compaction_lag_ms: i64,
-    /// `delete.retention.ms`: keep tombstones and transaction markers for this time after the first compaction that
-    /// reads them.
+    /// `delete.retention.ms`: keep a tombstone for this long after it is first compacted. For a transaction marker, the
+    /// period starts when a compaction finds none of the transaction's batches left.
     pub delete_retention_ms: i64,
     /// `preallocate`: create each segment as a sparse file of `segment.bytes`.
     pub preallocate: bool,

@@ -59,7 +59,7 @@ impl LogView for Log {
 }
 
 impl Log {
-    /// The number of truncations since the log was opened, incremented before each one.
+    /// The number of truncations since the log was opened, including any that is in progress.
     pub fn truncations(&self) -> u64 {
         self.truncations.load(Ordering::Acquire)
     }
@@ -110,7 +110,8 @@ impl Log {
     ///
     /// # Errors
     /// Besides read errors, [`StorageError::Corrupt`] if a batch's leader epoch disagrees with the epoch cache. The
-    /// checksum does not cover the epoch. Without this check, every copy of the log would diverge at that batch.
+    /// checksum does not cover the epoch. Without this check, the future log would record the wrong epoch and appear to
+    /// diverge from the current log on every attempt.
     fn read_untruncated(&self, from: Offset, max_bytes: usize) -> Result<Bytes, StorageError> {
         let before = self.truncations();
         let read = match self.read(from, max_bytes, self.end_offset(), true) {

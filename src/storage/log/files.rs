@@ -125,7 +125,7 @@ pub fn read_topic_id(dir: &Path) -> Result<Option<TopicId>, OpenError> {
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
     match value("version:") {
         Some("0") => {}
-        _ => return Err(wrong("only version 0 is known")),
+        _ => return Err(wrong("the version is missing or unsupported; expected version 0")),
     }
     let id: TopicId = value("topic_id:")
         .ok_or_else(|| wrong("there is no topic_id"))?

@@ -1,8 +1,8 @@
 //! Flushes the log and advances the recovery point (`UnifiedLog.flush`).
 //!
-//! Recovery reads only what is after the recovery point and trusts everything before. So the recovery point moves last:
-//! after the records, the indexes of sealed segments, the leader epochs, the producer snapshots, and the directory
-//! entries of all these files.
+//! Recovery reads only what is after the recovery point and trusts everything before. A flush therefore advances the
+//! recovery point only after syncing the records, the indexes of sealed (no longer active) segments, the leader epochs,
+//! the producer snapshots, and the directory entries of all these files.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -71,8 +71,8 @@ impl Log {
     }
 
     /// Syncs the sealed segments and writes the recovery point to disk. Called before compacted segments are swapped
-    /// in. Otherwise a crash could lose the newer records of the keys that were compacted, and recovery would mistake
-    /// compaction gaps above the recovery point for data loss.
+    /// in. Otherwise a crash could lose a key's latest record after compaction has removed the older ones. Recovery
+    /// would also mistake compaction gaps above the recovery point for data loss.
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;
         let attached = self.checkpoints.read();
@@ -124,8 +124,9 @@ impl Log {
         Ok(())
     }
 
-    /// Returns the value for `recovery-point-offset-checkpoint`. This is normally the recovery point. It is one less if
-    /// the segment with the last flushed record has unsynced indexes, so that recovery rebuilds them.
+    /// Returns the value for `recovery-point-offset-checkpoint`. This is normally the recovery point. If the segment
+    /// with the last flushed record has unsynced indexes, returns the recovery point minus one, so that recovery
+    /// includes that segment and rebuilds its indexes.
     pub fn recovery_checkpoint(&self) -> Offset {
         let point = self.recovery_point();
         let last = point.plus(-1);

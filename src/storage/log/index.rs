@@ -1,7 +1,7 @@
 //! A sorted index of a segment: most entries are in its file, the newest ones in memory (`AbstractIndex`).
 //!
 //! Entries of the active segment are buffered, and written when the buffer is full, at a roll, and at close. After a
-//! crash they are rebuilt from the log, so the file may lag behind at any time.
+//! crash they are rebuilt from the log, so it is safe for the file to lag behind.
 
 use std::io;
 use std::path::Path;

@@ -62,8 +62,9 @@ impl Log {
         self.partition_dir.rename(to).map_err(|error| self.fail(error))
     }
 
-    /// Stops the log from writing to the checkpoints of its log directory, and waits for a write in progress. Called
-    /// when the log is deleted: a compaction or append may still be running when a new log takes over its name.
+    /// Stops the log from writing to the checkpoints of its log directory, and waits for any such write to finish.
+    /// Called when the log is deleted: a compaction or append may still be running when a new log is created for the
+    /// same partition.
     pub(crate) fn detach_checkpoints(&self) {
         *self.checkpoints.write() = None;
     }

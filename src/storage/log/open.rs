@@ -20,7 +20,7 @@ use crate::checkpoints::{DirCheckpoints, Limit};
 pub struct OpenOptions {
     /// The partition's directory, created if missing.
     pub dir: PathBuf,
-    /// The topic id; `None` takes the one in `partition.metadata`.
+    /// The topic id. If `None`, the id is read from `partition.metadata`.
     pub topic_id: Option<TopicId>,
     /// The topic configuration.
     pub config: LogConfig,
@@ -65,7 +65,7 @@ impl OpenOptions {
 }
 
 impl Log {
-    /// Opens the log, with recovery after an unclean shutdown, or creates it.
+    /// Opens or creates the log. Runs recovery if the last shutdown was unclean.
     ///
     /// Recovery checks every batch from the recovery point on, truncates the log after the last valid one, and rebuilds
     /// indexes, producer state and leader epochs. All batches before the first invalid or missing one are kept

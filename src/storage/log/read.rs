@@ -58,8 +58,8 @@ impl Slice {
 }
 
 impl Log {
-    /// Returns complete batches, starting with the one that contains `from` and ending below `upto`. That bound is the
-    /// log end offset, the high watermark or the last stable offset. The size is limited to `max_bytes`, but
+    /// Returns complete batches, starting with the one that contains `from` and ending below `upto`. For `upto`, pass
+    /// the log end offset, the high watermark or the last stable offset. The size is limited to `max_bytes`, but
     /// `min_one_batch` always allows the first batch. If `from` is in a gap left by compaction, the slice starts with
     /// the next batch. Empty if there are no records.
     ///
@@ -236,7 +236,7 @@ impl Log {
     }
 }
 
-/// Returns the end position of the batches below `upto`.
+/// Returns the file position just after the last batch that lies entirely below `upto`.
 fn position_of(segment: &Segment, file: &File, upto: Offset, size: u64) -> io::Result<u64> {
     Ok(segment.find(file, upto, size)?.map_or(size, |header| header.position))
 }

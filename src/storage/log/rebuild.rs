@@ -46,7 +46,7 @@ impl LogLoader<'_> {
             let bytes = size - end;
             tracing::warn!(
                 dir = %self.options.dir.display(), %base, bytes, ?problem,
-                "truncating invalid bytes at the end"
+                "truncating invalid bytes at the end of a segment"
             );
         }
         segment.set_size(end);
@@ -102,9 +102,9 @@ impl LogLoader<'_> {
     }
 }
 
-/// Replays batches into `producers`, from its end offset up to `upto`. Calls `at_base` for each
-/// segment that is read from its start. Skips corrupt batches, and any batches that they make unreachable: corruption
-/// must not prevent the log from opening.
+/// Updates the producer state by replaying the batches from `producers.end_offset()` to `upto`. Calls `at_base`
+/// whenever the replay is at a segment's base offset. Skips corrupt batches, and any batches that they make
+/// unreachable: corruption must not prevent the log from opening.
 pub(super) fn advance(
     producers: &mut Producers,
     segments: &[Arc<Segment>],
@@ -126,7 +126,7 @@ pub(super) fn advance(
             Err(error) if is_corruption(&error) => {
                 tracing::warn!(
                     path = %segment.path(LOG).display(), %error,
-                    "ignoring the producers of a corrupt segment"
+                    "skipping a corrupt segment while rebuilding the producer state"
                 );
                 segment.size()
             }

@@ -215,7 +215,7 @@ impl<'a> LogLoader<'a> {
             if at > unflushed && self.is_after_lost_records(segment.base) {
                 tracing::warn!(
                     dir = %self.options.dir.display(), base = %segment.base,
-                    "records are missing at the end of the previous segment"
+                    "the previous segment has lost its last records; deleting this segment and all later ones"
                 );
                 truncated = true;
             }
@@ -235,8 +235,8 @@ impl<'a> LogLoader<'a> {
             }
             segments.push(segment);
         }
-        // Delete segments newest first, and truncate last, so that a crash in between leaves no gap in the log.
-        // Drop each one at once, which closes its files.
+        // Delete segments newest first, and only then truncate, so that a crash in between leaves no gap in the log.
+        // The loop consumes `lost`, so each segment's files are closed as soon as it is deleted.
         for segment in lost.into_iter().rev() {
             self.delete_segment(&segment)?;
         }
@@ -255,8 +255,8 @@ impl<'a> LogLoader<'a> {
         checkpoints.apply_limits().map_err(io::Error::other)
     }
 
-    /// Returns whether the segment before the one at `base` has lost its tail in a power cut. If it was cut at a batch
-    /// boundary, only the offset gap reveals the loss.
+    /// Given a segment's base offset, returns whether the previous segment lost its tail in a power cut. If only whole
+    /// batches were lost, the offset gap is the sole evidence.
     ///
     /// Compaction leaves gaps too, but compacted segments are synced before they are swapped in. So a gap below the
     /// recovery point or the cleaner checkpoint is not data loss. Nor is a gap below the log start offset.
@@ -288,7 +288,7 @@ impl<'a> LogLoader<'a> {
             }
             tracing::warn!(
                 dir = %self.options.dir.display(), %end, %log_start,
-                "log end below log start: emptying the log"
+                "the log end offset is below the log start offset; deleting all segments"
             );
             for segment in std::mem::take(segments) {
                 self.delete_segment(&segment)?;

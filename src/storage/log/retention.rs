@@ -10,9 +10,9 @@ use super::segment::Segment;
 use super::{Log, ReadError, StorageError, Writer};
 
 impl Log {
-    /// Deletes the oldest segments, as `cleanup.policy`, `retention.bytes` and `retention.ms` require, never beyond the
-    /// high watermark (`deleteRetentionSizeBreachedSegments`, `deleteRetentionMsBreachedSegments`). If all are deleted,
-    /// a new one is rolled. Returns the number of deleted segments.
+    /// Deletes the oldest segments according to `cleanup.policy`, `retention.bytes` and `retention.ms`
+    /// (`deleteRetentionSizeBreachedSegments`, `deleteRetentionMsBreachedSegments`). Stops at the high watermark. Rolls
+    /// a new segment if none would remain. Returns the number of deleted segments.
     pub fn enforce_retention(&self, now: Timestamp) -> Result<usize, StorageError> {
         let mut writer = self.writer.lock();
         self.check(&writer)?;

@@ -59,8 +59,8 @@ impl Log {
     }
 
     fn begin_segment(&self, writer: &mut Writer, old: &Arc<Segment>, base: Offset, now: Timestamp) -> io::Result<()> {
-        // If the recovery point on disk has yet to be lowered, do that first. It must not cover `old`, which is about
-        // to be sealed with unsynced indexes.
+        // If the recovery point was lowered only in memory, checkpoint it now. `old` is about to be sealed with
+        // unsynced indexes, and a stale checkpoint could make recovery trust them.
         if std::mem::take(&mut writer.is_limited) {
             self.apply_checkpoint_limits()?;
         }
@@ -112,7 +112,7 @@ impl Log {
     }
 
     /// Writes `leader-epoch-checkpoint`. The next flush syncs it before the recovery point moves. After a power cut,
-    /// recovery finds lost epochs in the batches.
+    /// recovery restores any missing epochs from the batch headers.
     pub(super) fn write_epochs(&self, writer: &mut Writer) -> io::Result<()> {
         writer.unsynced.epochs = true;
         self.epochs_unwritten.store(false, Ordering::Release);

@@ -1,4 +1,4 @@
-//! Iterates over the batches of a segment: only the headers, or complete batches through a large buffer.
+//! Scans a segment, reading either whole batches or only their headers.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -150,8 +150,8 @@ pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Re
 /// Calls `visit` for each complete batch from `position` to `limit`, until `visit` returns `Break`. Returns the end
 /// position of the last batch for which `visit` returned `Continue`, and the error if the next batch is invalid.
 ///
-/// Checks the length and magic byte. Checking the CRC is up to `visit`, but this function also checks it before growing
-/// the buffer for a very large batch.
+/// Checks the length and magic byte. Leaves the CRC check to `visit`, unless a batch is so large that the buffer has to
+/// grow.
 pub(super) fn batches(
     file: &File,
     mut position: u64,

@@ -231,7 +231,8 @@ impl Segment {
         Ok(first)
     }
 
-    /// The timestamp for `retention.ms`: the largest one, or the file's modification time if no record has one.
+    /// Returns the timestamp from which `retention.ms` counts: the largest record timestamp, or the file's modification
+    /// time if no record has a timestamp.
     pub(super) fn retention_timestamp(&self) -> io::Result<Timestamp> {
         match self.max_timestamp_so_far().timestamp {
             Timestamp(..0) => self.modified(),
@@ -275,7 +276,7 @@ impl Segment {
         self.offsets.read().len() as u64 >= max_bytes / 8 || self.times.read().len() as u64 + 1 >= max_bytes / 12
     }
 
-    /// Writes both indexes, with a last time index entry for the largest timestamp. Further appends are possible.
+    /// Adds the largest timestamp to the time index, then writes out both indexes. The segment still accepts appends.
     pub(super) fn complete_indexes(&self) -> io::Result<()> {
         let (mut offsets, mut times) = (self.offsets.write(), self.times.write());
         times.push_if_larger(self.max_timestamp_so_far());

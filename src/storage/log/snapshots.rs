@@ -68,8 +68,8 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Removes the snapshots that belong to no segment. Keeps the newest of them if it is above the last segment's base
-    /// offset, because a clean shutdown writes such a snapshot (`removeStraySnapshots`).
+    /// Removes stray snapshots, which match no segment's base offset. Keeps the newest stray if it is above the last
+    /// segment's base offset, because a clean shutdown writes such a snapshot (`removeStraySnapshots`).
     pub(super) fn remove_strays(&mut self, partition_dir: &PartitionDir, bases: &BTreeSet<Offset>) -> io::Result<()> {
         let stray: BTreeSet<Offset> = self.0.difference(bases).copied().collect();
         let kept = stray.last().copied().filter(|newest| bases.last().is_none_or(|base| newest > base));

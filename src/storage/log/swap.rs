@@ -30,9 +30,9 @@ impl Log {
     /// Replaces `old`, a sequence of segments, by `new`, whose files are synced and end with `.cleaned`. Returns false
     /// if the compaction was aborted. Reads in progress on the old segments are not interrupted.
     ///
-    /// A crash leaves the old segments, or a state from which the next startup completes the swap (`LogLoader`). To
-    /// guarantee this, all files of the new segments are renamed to `.swap`, last segment first, before any old segment
-    /// is deleted.
+    /// After a crash, the next startup either keeps the old segments or completes the swap (`LogLoader`). To guarantee
+    /// this, all files of the new segments are renamed to `.swap`, last segment first, before any old segment is
+    /// deleted.
     pub(super) fn replace_segments(
         &self,
         old: Vec<Arc<Segment>>,
@@ -65,7 +65,9 @@ impl Log {
         // Sync the renames without the writer lock, so that appends continue. A power cut before the sync leaves a
         // partial swap, which recovery resolves.
         match host::fs::sync_dir(self.partition_dir.dir()) {
-            Err(error) if self.is_aborted(generation) => tracing::debug!(%error, "the log was moved or deleted"),
+            Err(error) if self.is_aborted(generation) => {
+                tracing::debug!(%error, "ignoring a failed directory sync: the log may have been moved or deleted");
+            }
             synced => synced.map_err(|error| self.fail(error))?,
         }
         Ok(true)

@@ -66,7 +66,7 @@ fn finish_swaps(dir: &Path, replaced: &Range<Offset>) -> io::Result<()> {
     }
     for entry in files_in(dir)? {
         if let Some(name) = entry.name.strip_suffix(SWAP) {
-            tracing::info!(path = %entry.path.display(), "finishing an interrupted swap");
+            tracing::info!(path = %entry.path.display(), "completing an interrupted swap of compacted segments");
             host::fs::rename(&entry.path, dir.join(name))?;
         }
     }

@@ -4,7 +4,7 @@ use model::{Offset, Timestamp};
 
 use super::index::{Entry, Index};
 
-/// A timestamp larger than all before it, and the last offset of its batch.
+/// An index entry: the segment's largest timestamp so far, and the last offset of the batch with that timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TimeEntry {
     pub(super) timestamp: Timestamp,

@@ -99,12 +99,13 @@ impl Log {
         Ok(())
     }
 
-    /// Lowers the checkpoints on disk to `end` (`LogManager.truncateTo`), before the files are truncated. Otherwise
-    /// recovery would skip the truncated range after a power cut, including any records appended there since.
+    /// Lowers the checkpoints on disk to at most `end` (`LogManager.truncateTo`). Must run before the segments are
+    /// truncated. Otherwise new records could land below the old recovery point, and recovery would not check them
+    /// after a power cut.
     fn truncate_checkpoints(&self, end: Offset) -> io::Result<()> {
         self.recovery_point.fetch_min(end.0, Ordering::AcqRel);
-        // Keep the recovery point inside the truncated segment, so that recovery rebuilds that segment's unsynced
-        // indexes even if the log has rolled since.
+        // The truncated segment's indexes are not synced. Keep the recovery point inside that segment, so that recovery
+        // rebuilds them even if the log rolls before a crash.
         let base = self.segment_with(end).map_or(end, |(segment, _)| segment.base);
         self.limit_checkpoints(Limit { recovery_point: end.plus(-1).max(base.min(end)), end });
         self.apply_checkpoint_limits()

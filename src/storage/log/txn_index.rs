@@ -16,7 +16,7 @@ pub struct AbortedTxn {
     pub first_offset: Offset,
     /// The offset of the abort marker.
     pub last_offset: Offset,
-    /// The last stable offset after the marker. No later entry has a transaction that starts below this offset.
+    /// The last stable offset after the marker. All transactions later in the index start at or above this offset.
     pub last_stable_offset: Offset,
 }
 
@@ -50,7 +50,7 @@ impl AbortedTxn {
     }
 }
 
-/// Reads all entries of a file; none if it does not exist.
+/// Reads all entries of a file. A missing file is treated as empty.
 pub fn read(path: &Path) -> io::Result<Vec<AbortedTxn>> {
     match File::open_read(path) {
         Ok(file) => read_file(&file),

@@ -101,7 +101,7 @@ impl LogManager {
             }
             CleanError::NoSpace(_) => tracing::warn!(partition = %at, %error, "compaction failed"),
             CleanError::Uncleanable(_) => {
-                tracing::error!(partition = %at, %error, "the log is uncleanable until the next start");
+                tracing::error!(partition = %at, %error, "log marked as uncleanable until the broker restarts");
                 job.cleaning.log().set_uncleanable();
             }
             CleanError::Storage(error) => {
@@ -111,7 +111,7 @@ impl LogManager {
         None
     }
 
-    /// Deletes the segments of compacted logs that are below the log start offset. Also applies the retention limits to
+    /// Deletes the segments below the log start offset from each compacted log. Also applies the retention limits to
     /// logs with `cleanup.policy=compact,delete`.
     pub fn delete_from_compacted(&self, now: Timestamp) {
         for (at, hosted) in self.compacted() {

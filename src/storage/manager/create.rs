@@ -46,7 +46,7 @@ impl CreateError {
     }
 }
 
-/// A log to be returned or created.
+/// The parameters for looking up or creating a log.
 #[derive(Clone, Debug)]
 pub struct LogSpec {
     /// The partition.
@@ -90,9 +90,11 @@ impl LogManager {
     /// results are in the same order.
     ///
     /// A new log is created in its preferred directory ([`LogManager::set_preferred_dir`]), else in the assigned one if
-    /// that is online, else in the one with the fewest logs. That last rule avoids cordoned directories if it can.
-    /// While a directory is offline, a log assigned to an unknown directory is not created, since it may exist in the
-    /// offline directory. If a directory fails during the call, its new logs are placed again by the same rules.
+    /// that is online, else in the one with the fewest logs. In the last case, cordoned directories are avoided if
+    /// possible. If a directory fails during the call, the same rules choose another one.
+    ///
+    /// While any directory is offline, a log is not created if its assigned directory is offline or unknown: the log
+    /// may already exist on the failed disk.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
         let _lock = self.creation_or_deletion.lock();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
@@ -128,7 +130,7 @@ impl LogManager {
         jobs
     }
 
-    /// Returns the existing log; `None` if it can be created.
+    /// Returns the existing log, or `None` if a new one should be created.
     fn find(&self, spec: &LogSpec) -> Result<Option<Arc<Log>>, CreateError> {
         let at = &spec.at;
         if let Some(Hosted { log, dir }) = self.logs.read().get(at) {
@@ -159,7 +161,7 @@ impl LogManager {
         }
     }
 
-    /// Returns the number of logs in each directory. A single directory leaves no choice, so its count stays 0.
+    /// Returns the number of logs in each directory. With only one directory, the count is not needed and is left at 0.
     fn counts(&self) -> Vec<usize> {
         let mut counts = vec![0; self.dirs.len()];
         if counts.len() > 1 {
@@ -247,11 +249,12 @@ impl LogManager {
         Some(hosted.log.dir())
     }
 
-    /// Creates the log of a partition in `dir`, which goes offline if the disk fails. For `sibling`, see
+    /// Creates the log of a partition in `dir`. An I/O error takes `dir` offline. For `sibling`, see
     /// [`Log::create`].
     ///
-    /// Checkpoints that still contain a deleted log of the same name are rewritten first. Otherwise recovery after a
-    /// crash would truncate the new log, or empty it. A single rewrite drops the entries of all deleted logs.
+    /// First rewrites any checkpoint that still lists a deleted log of the same name. Otherwise crash recovery would
+    /// apply the old offsets to the new log, and truncate or empty it. A single rewrite drops the entries of all
+    /// deleted logs.
     pub(super) fn create_log(
         &self,
         dir: &Arc<LogDir>,

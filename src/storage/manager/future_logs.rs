@@ -55,8 +55,8 @@ impl LogManager {
     /// Creates the future log of a partition in `dir`. Compaction of the current log is paused during the move.
     ///
     /// # Errors
-    /// One of the log directories is offline (it may already contain a future log), there is no current log, or the
-    /// disk failed.
+    /// Fails if there is no current log, or on an I/O error. Also fails while any log directory is offline, because
+    /// that directory may already contain a future log of the partition.
     pub fn create_future_log(
         &self,
         at: &TopicPartition,
@@ -134,7 +134,7 @@ impl LogManager {
             Err(error.into())
         };
         let (name, deleted) = (current.log.dir(), current.dir.path().join(names::deleted(at)));
-        // Sync each rename before the next, so that a power cut cannot keep the second rename and lose the first.
+        // Sync the first rename before starting the second. Otherwise a power cut could leave two current logs.
         if let Err(error) = current.log.rename_dir(deleted.clone()).and_then(|()| sync(&current.dir)) {
             return failed(&current, error);
         }
@@ -154,7 +154,7 @@ impl LogManager {
         Ok(future.log)
     }
 
-    /// Writes the checkpoints of all directories whose set of logs has changed by deletions or moves.
+    /// Rewrites the checkpoints of each directory in which logs were deleted, moved in or moved out.
     pub fn write_stale_checkpoints(&self) {
         for directory in &self.dirs {
             if directory.checkpoints_stale.swap(false, Ordering::AcqRel) && directory.dir.is_online() {

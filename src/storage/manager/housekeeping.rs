@@ -36,7 +36,7 @@ impl Schedule {
     }
 }
 
-/// Returns whether a task is due, and schedules its next run.
+/// Returns whether a task is due. If it is, schedules its next run.
 fn is_due(next: &mut Timestamp, every_ms: i64, initial_delay_ms: i64, now: Timestamp) -> bool {
     let due = now >= *next;
     // Also reschedule if the clock was set back, so that the task does not stall until the clock catches up.
@@ -71,7 +71,7 @@ impl LogManager {
         self.write_stale_checkpoints();
         if retention {
             // Skip compacted logs: the cleaner applies their retention, since a compaction may be reading the segments.
-            // Future logs only drop segments below the log start offset, which they copy from the current log.
+            // A future log takes its start offset from the current log, and only deletes segments below that offset.
             self.for_each_log(|log, is_future| match () {
                 () if is_future => log.delete_before_start(now).map(drop),
                 () if log.config().compact => Ok(()),
@@ -96,8 +96,8 @@ impl LogManager {
     }
 
     /// Syncs the sealed (no longer active) segments of all logs, like Kafka's `flush-log` task. Called periodically,
-    /// from a separate thread that may block for a long time. Each directory is synced by just one thread, so that many
-    /// rolls at once do not flood the disk.
+    /// from a separate thread that may block for a long time. Each directory is synced by just one thread, to avoid
+    /// overloading the disk when many segments roll at once.
     pub fn flush_sealed(&self) {
         let all = self.all_hosted().into_iter().chain(self.all_future_logs());
         let unflushed: Vec<_> = all.filter(|(_, hosted)| hosted.log.has_unflushed_segments()).collect();
@@ -154,7 +154,7 @@ impl LogManager {
                 None => host::fs::remove_dir_all(&deleted.path),
             };
             match deleted.dir.watch(removed) {
-                Ok(()) => tracing::info!(path = %deleted.path.display(), "removed a deleted partition"),
+                Ok(()) => tracing::info!(path = %deleted.path.display(), "removed the files of a deleted log"),
                 Err(_) => self.take_logs_offline(&deleted.dir),
             }
         }

@@ -62,7 +62,7 @@ impl LogManager {
             match log.close() {
                 Ok(()) => {}
                 // Corruption affects only this log, so warn and leave the directory online.
-                Err(error @ StorageError::Corrupt(_)) => tracing::warn!(partition = %at, %error, "not closed cleanly"),
+                Err(error @ StorageError::Corrupt(_)) => tracing::warn!(partition = %at, %error, "cannot close log"),
                 Err(error) => {
                     dir.fail(format!("{at} could not be closed: {error}"));
                 }
@@ -78,14 +78,14 @@ impl LogManager {
                 && !self.needs_recovery(directory)
                 && dir.watch(dirs::mark_clean_shutdown(dir.path(), epoch)).is_ok();
             if !done {
-                tracing::warn!(dir = %dir.path().display(), "unclean shutdown: the next start recovers all logs");
+                tracing::warn!(dir = %dir.path().display(), "unclean shutdown: log recovery will run at startup");
             }
             directory.lock.lock().take();
         }
     }
 
-    /// Returns true if a log of the directory could not be flushed because it is corrupt, or has not been opened since
-    /// an unclean shutdown.
+    /// Returns true if the directory needs recovery at the next startup. That is the case if a log is corrupt (and so
+    /// was not flushed), or if a log could not be opened after an unclean shutdown.
     fn needs_recovery(&self, directory: &Directory) -> bool {
         let is_here = |dir: &Arc<LogDir>| Arc::ptr_eq(dir, &directory.dir);
         let has_unopened = self.unopened.lock().values().any(|unopened| is_here(&unopened.dir));

@@ -21,7 +21,7 @@ pub struct LoadSummary {
     pub logs: usize,
     /// Number of logs that were recovered, after an unclean shutdown.
     pub recovered: usize,
-    /// Number of stray logs: the metadata does not assign them to this broker, so they were renamed to `-stray`.
+    /// Number of stray logs: the metadata does not assign them to this broker, so they got the suffix `-stray`.
     pub strays: usize,
     /// Number of future logs: copies of replicas that are still being moved to another log directory.
     pub future_logs: usize,
@@ -32,7 +32,7 @@ pub struct LoadSummary {
 /// Why the logs cannot be loaded, for reasons other than a disk failure.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// A partition is in two directories, and the metadata names neither.
+    /// A partition is in two directories, and the metadata assigns it to neither.
     #[error(
         "partition {at} is in {} and in {}: a directory failed during a move; remove the log in the failed one",
         .first.display(), .second.display()
@@ -153,7 +153,7 @@ impl LogManager {
         Ok(loaded)
     }
 
-    /// Returns the logs of a directory. Those that are marked as deleted are scheduled for removal.
+    /// Returns the logs to open in a directory, and schedules the removal of logs with the suffix `-delete`.
     fn scan_dir<'a>(&self, directory: &'a Directory, offsets: &'a CheckpointOffsets, now: Timestamp) -> Vec<Job<'a>> {
         let dir = &directory.dir;
         let Ok(entries) = dir.watch(host::fs::list_dir(dir.path())) else { return Vec::new() };
@@ -196,7 +196,7 @@ impl LogManager {
                 current.log.pause_cleaning();
                 future_logs.insert(at, hosted);
             } else if self.has_offline() || self.unopened.lock().contains_key(&at) {
-                tracing::warn!(partition = %at, "no current log: it is corrupt or in an offline directory");
+                tracing::warn!(partition = %at, "found only a future log; the current log may be corrupt or offline");
                 future_logs.insert(at, hosted);
             } else {
                 let path = hosted.dir.path().join(at.to_string());
@@ -215,7 +215,7 @@ impl LogManager {
     }
 
     /// Keeps the files of a log that cannot be opened, and leaves its partition offline. The other logs of the
-    /// directory are not affected. A future log is deleted instead, to be copied again.
+    /// directory are not affected. A future log that cannot be opened is deleted instead, since it is only a copy.
     fn leave_unopened(&self, Job { directory, at, is_future, path, .. }: Job<'_>, error: &OpenError) {
         let dir = directory.dir.clone();
         if !is_future {
@@ -237,8 +237,8 @@ impl LogManager {
     }
 }
 
-/// Resolves two logs of the same partition: keeps the one in the assigned directory, and renames the other to `-stray`.
-/// Apache Kafka can leave both if it is killed while it replaces a current log.
+/// Resolves two logs of the same partition: keeps the one in the assigned directory, and marks the other as stray.
+/// Apache Kafka can leave such duplicates behind if it is killed while replacing a current log with a future log.
 fn keep_assigned(
     at: &TopicPartition,
     first: Hosted,
@@ -257,9 +257,9 @@ fn keep_assigned(
     let to = other.dir.path().join(names::stray(at));
     match other.dir.watch(other.log.rename_dir(to.clone())) {
         Ok(()) => {
-            tracing::warn!(partition = %at, to = %to.display(), "renamed a second log of the partition to stray");
+            tracing::warn!(partition = %at, to = %to.display(), "marked the partition's duplicate log as stray");
         }
-        Err(error) => tracing::error!(partition = %at, %error, "cannot rename a second log of the partition to stray"),
+        Err(error) => tracing::error!(partition = %at, %error, "cannot mark the partition's duplicate log as stray"),
     }
     Ok(kept)
 }
@@ -308,7 +308,7 @@ fn mark_stray(job: &Job<'_>) -> std::io::Result<()> {
     let to = job.directory.dir.path().join(names::stray(&job.at));
     host::fs::rename(&job.path, &to)?;
     host::fs::sync_dir(job.directory.dir.path())?;
-    tracing::warn!(partition = %job.at, to = %to.display(), "renamed an unassigned replica's log to stray");
+    tracing::warn!(partition = %job.at, to = %to.display(), "marked a log as stray: not assigned to this broker");
     Ok(())
 }
 

@@ -36,7 +36,7 @@ pub enum LogManagerError {
         expected: NodeId,
     },
     /// Two directories belong to different clusters.
-    #[error("{} belongs to cluster {found}, the others to {expected}: use another directory", .dir.display())]
+    #[error("{} belongs to cluster {found}, but other log directories belong to {expected}", .dir.display())]
     OtherCluster {
         /// The directory.
         dir: PathBuf,

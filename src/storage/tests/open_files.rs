@@ -1,6 +1,7 @@
-//! A log can delete more segments at once than the process may have open files.
+//! Deleting many segments at once must not exceed the limit on open files.
 //!
-//! These tests have their own binary because they start processes, which would briefly inherit other tests' files.
+//! These tests have their own binary because they start child processes. In a shared binary, a child would briefly
+//! inherit the file descriptors of other tests.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -74,7 +75,7 @@ fn recovery_needs_few_open_files() {
     with_few_open_files(|log| {
         let dir = log.dir();
         drop(log);
-        // Tear the first batch, so that recovery deletes all later segments.
+        // Cut the last byte off the first batch, so that recovery deletes all later segments.
         let first = std::fs::File::options().write(true).open(dir.join("00000000000000000000.log")).unwrap();
         first.set_len(first.metadata().unwrap().len() - 1).unwrap();
         let log = Log::open(OpenOptions::new(dir, LogConfig::default()), NOW).unwrap();

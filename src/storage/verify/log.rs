@@ -14,7 +14,7 @@ use super::{LogCheck, Problem, problem};
 use crate::log::inspect::{self, parse_file_name};
 use crate::log::read_topic_id;
 
-/// The state of a check while it goes through the segments.
+/// The offset and leader epoch that the check has reached, carried over from one segment to the next.
 struct Position {
     /// The offset after the last batch.
     next: Offset,
@@ -79,8 +79,8 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
                 false => drop(wrong_entry.get_or_insert((*offset, *of_entry))),
             }
         }
-        // Check an index entry's offset only on reaching the batch that contains it, which may come after the entry's
-        // position: before 4.0, Apache Kafka paired the last offset of an append with the position of its first batch.
+        // Before 4.0, Apache Kafka indexed a multi-batch append by its last offset and the position of its first batch.
+        // So check an index entry's offset only on reaching the batch that contains that offset.
         if let Some(entry) = expected.take_if(|(offset, _)| *offset <= batch.last_offset())
             && entry.0 != batch.last_offset()
         {
@@ -91,7 +91,7 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
     };
     let (end, error) = inspect::for_each_batch(path, visit)?;
     if let Some(error) = error {
-        let repair = if is_last { "; the next start truncates the log there" } else { "" };
+        let repair = if is_last { "; the broker will truncate the log there at startup" } else { "" };
         problems.push(problem(path, format!("no batch at position {end}: {error}{repair}")));
     }
     if let Some((offset, position)) = wrong_entry.or(expected).or_else(|| entries.next().copied()) {

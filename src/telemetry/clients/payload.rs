@@ -1,7 +1,7 @@
 //! The metrics in a PushTelemetry request: OTLP's `MetricsData` in Protobuf, optionally compressed.
 //!
 //! Messages are parsed in place, and values beyond the per-client series limit are dropped. A generic decoder would
-//! allocate every message first, which needs a hundred times the payload size in memory if most messages are empty.
+//! allocate every message first, so a payload full of empty messages would take a hundred times its size in memory.
 
 use std::borrow::Cow;
 
@@ -82,7 +82,7 @@ fn read_metric(metric: &[u8], points: &mut Vec<DataPoint>) -> Option<()> {
     })?;
     let kind = if is_monotonic { Kind::Counter } else { Kind::Gauge };
     let name = String::from_utf8_lossy(name);
-    // Prefix non-standard names, so that a client cannot spoof broker metrics.
+    // Prefix names outside `org.apache.kafka.` with `client_`, so that a client cannot spoof broker metrics.
     let prefix = if name.starts_with("org.apache.kafka.") { "" } else { "client_" };
     let suffix = if kind == Kind::Counter && !name.ends_with("total") { "_total" } else { "" };
     let name = format!("{prefix}{}{suffix}", prometheus_name(&name));
@@ -167,7 +167,7 @@ enum Value<'a> {
     Bytes(&'a [u8]),
 }
 
-/// Calls `visit` for each message in a field with this number. Returns `None` if one is malformed.
+/// Calls `visit` for each message nested in field `number` of `message`. Returns `None` on malformed input.
 fn for_each_message<'a>(message: &'a [u8], number: u64, mut visit: impl FnMut(&'a [u8]) -> Option<()>) -> Option<()> {
     for_each_field(message, |field| match field {
         (found, Value::Bytes(inner)) if found == number => visit(inner),

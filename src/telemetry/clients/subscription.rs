@@ -25,7 +25,7 @@ pub struct Subscription {
     pub metrics: Vec<String>,
     /// `interval.ms`: the time between two pushes.
     pub interval_ms: i32,
-    /// `match`: for each selector, the client attribute, the pattern's source (kept to detect changes), and its regex.
+    /// `match`: the selectors, as (client attribute, pattern text, compiled regex). The text is kept to detect changes.
     patterns: Vec<(String, String, Regex)>,
 }
 

@@ -154,7 +154,7 @@ fn long_client_strings_are_truncated_or_dropped() {
     assert_eq!((kept.software_name.len(), kept.software_version.len()), (200, 200));
 }
 
-/// Pushes encoded metrics, and returns the page that Prometheus would get.
+/// Pushes encoded metrics, and returns the text that Prometheus would scrape.
 fn scrape_after_push(metrics: &[u8]) -> String {
     let telemetry = subscribed("client_id=billing");
     let subscription = telemetry.subscription(ID, info(), Timestamp(0)).unwrap();

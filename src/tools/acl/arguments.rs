@@ -160,8 +160,9 @@ impl AddArgs {
 pub struct FilterArgs {
     #[command(flatten)]
     resources: ResourceArgs,
-    /// Which ACLs a name selects: those for exactly this name (literal, prefixed, any), or all that apply to a resource
-    /// of this name (match). The default is `match` for `list`, and `literal` for `remove`.
+    /// The pattern type to filter by. `literal` and `prefixed` select ACLs of that type with exactly the given name,
+    /// and `any` selects both types. `match` selects every ACL that applies to the resource. The default is `match` for
+    /// `list`, and `literal` for `remove`.
     #[arg(long, value_name = "TYPE", value_parser = filter_pattern_type)]
     resource_pattern_type: Option<PatternType>,
     /// Only ACLs of this principal; may be repeated.

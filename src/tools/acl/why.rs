@@ -28,7 +28,7 @@ pub struct WhyArgs {
     /// The address from which the client connects.
     #[arg(long, default_value = WILDCARD, hide_default_value = true, value_parser = address)]
     host: String,
-    /// The `super.users` of the brokers, which Apache Kafka does not show to clients.
+    /// The brokers' `super.users` setting. Pass it here, because clients cannot read it from Apache Kafka.
     #[arg(long, value_name = "PRINCIPAL;...")]
     super_users: Option<String>,
     /// Assumes that the brokers have `allow.everyone.if.no.acl.found=true`.

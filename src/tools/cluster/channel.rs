@@ -30,8 +30,8 @@ fn channel(client: Settings) -> Result<ChannelBuilder, String> {
     requests::inter_broker_channel(&Arc::new(ArcSwap::from_pointee(node)))
 }
 
-/// Translates client settings into the equivalent inter-broker settings of a node. The keys are the same, except for
-/// the security protocol and the SASL mechanism.
+/// Translates client settings into a node's inter-broker settings, so that commands can reuse the broker's code for TLS
+/// and SASL connections.
 fn node_settings(client: Settings) -> Result<Settings, String> {
     let protocol = client.get("security.protocol").map_or("PLAINTEXT", String::as_str).to_uppercase();
     if !["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&protocol.as_str()) {

@@ -30,7 +30,7 @@ impl LeaderCache {
         }
     }
 
-    /// Returns the last known leader of a partition, -1 if it had none; `None` if the partition is unknown.
+    /// Returns the last known leader of a partition, or -1 if it had none. Returns `None` on a cache miss.
     pub fn leader(&self, partition: &TopicPartition) -> Option<i32> {
         self.0.get(&partition.topic)?.leaders.get(&partition.partition.0).copied()
     }

@@ -83,7 +83,7 @@ pub struct FeatureList {
 #[derive(Debug, Serialize, JsonSchema)]
 struct ListedFeature {
     name: String,
-    /// The level in the cluster; 0 if the feature is disabled.
+    /// The finalized, cluster-wide level; 0 if the feature is disabled.
     level: i16,
     /// The lowest level that the broker supports.
     min_supported: i16,
@@ -146,7 +146,7 @@ fn levels(args: &ChangeArgs) -> Result<Vec<(String, i16)>, ToolError> {
         levels.push((MetadataVersion::FEATURE.to_owned(), version.0));
     }
     if let Some(release) = args.release_version {
-        // Skip `kraft.version`, because it also depends on how the voters are configured.
+        // Skip `kraft.version`: its level depends on whether the quorum is static or dynamic, not just on the release.
         for feature in SUPPORTED.iter().filter(|f| ![MetadataVersion::FEATURE, KRAFT_VERSION].contains(&f.name)) {
             levels.push((feature.name.to_owned(), if release.0 >= feature.default_since { feature.max } else { 0 }));
         }

@@ -36,7 +36,7 @@ pub struct QuorumNode {
     pub log_end_offset: i64,
     /// The number of records by which the node is behind the leader.
     pub lag: i64,
-    /// The time since the node was last caught up, in milliseconds. Unknown if it never was.
+    /// The time since the node was last caught up, in milliseconds; null if it has not caught up yet.
     pub lag_ms: Option<i64>,
 }
 
@@ -46,9 +46,9 @@ pub struct QuorumNode {
 pub enum Role {
     /// The active controller.
     Leader,
-    /// Another voter.
+    /// A voter that is not the leader.
     Follower,
-    /// A node that copies the metadata log without a vote, such as a broker.
+    /// A non-voting node that replicates the metadata log, such as a broker.
     Observer,
 }
 

@@ -24,7 +24,7 @@ pub struct ConfigDiff {
 #[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
 struct Difference {
     key: String,
-    /// The values in the order of the sides; null if there is none, or if it is secret.
+    /// The two values, in the same order as `sides`. A value is null if it is secret or not set.
     values: [Option<String>; 2],
 }
 
@@ -109,8 +109,8 @@ fn value(config: &DescribeConfigsResourceResult) -> Option<String> {
     config.value.as_ref().map(|value| value.to_string())
 }
 
-/// Returns the default of a key. Falls back to the built-in default, because DescribeConfigs either omits a default
-/// that derives from a broker key in hours, or reports it without converting it.
+/// Returns the default of a key, as reported by DescribeConfigs. Uses the built-in default instead if the response has
+/// none, or has it in another unit, such as `log.retention.hours` for `retention.ms`.
 fn default(kind: ResourceType, config: &DescribeConfigsResourceResult) -> Option<String> {
     if let Some(synonym) = config.synonyms.iter().find(|synonym| synonym.source == DEFAULT_CONFIG)
         && synonym.name.ends_with(".hours") == config.name.ends_with(".hours")
@@ -148,7 +148,7 @@ mod tests {
     use crate::protocol::string;
 
     #[test]
-    fn a_missing_key_differs_from_a_value() {
+    fn a_key_missing_on_one_side_is_a_difference() {
         let side = |pairs: &[(&str, &str)]| -> Values {
             pairs.iter().map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned()))).collect()
         };
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_has_the_unit_of_its_key() {
+    fn the_default_of_retention_ms_is_in_milliseconds_not_hours() {
         let hours = DescribeConfigsSynonym::default()
             .with_name(string("log.retention.hours"))
             .with_value(Some(string("168")))

@@ -92,8 +92,8 @@ pub async fn describe_all(
     read(cluster, resources, keys, &[]).await
 }
 
-/// Returns configurations as [`describe_all`] does, but none for a topic that has been deleted or whose configurations
-/// the client may not read. Use it for topics that come from a listing rather than from the user.
+/// Works like [`describe_all`], but returns an empty list instead of an error for a deleted or unauthorized topic. Use
+/// it when the topic names come from a Metadata response rather than from the user.
 ///
 /// # Errors
 /// A broker does not respond, or reports any other error.

@@ -122,8 +122,8 @@ impl Fetcher {
         self.partitions.iter().map(|(key, partition)| (key.clone(), partition.next_offset)).collect()
     }
 
-    /// Replaces the partitions and their fetch offsets, with no end offset. Responses to in-flight requests are
-    /// ignored, including those of a cancelled [`Fetcher::next`].
+    /// Replaces the set of partitions to fetch. Each is read from its offset in `positions`, with no end offset.
+    /// Discards all in-flight fetches.
     pub fn seek(&mut self, positions: &BTreeMap<TopicPartition, i64>) {
         let partition = |(key, offset): (&TopicPartition, &i64)| {
             (key.clone(), Partition { next_offset: *offset, end_offset: None, failing_since: None })
@@ -295,8 +295,8 @@ impl Fetcher {
                     Err(error) => return Err(damaged(&key, error)),
                 }
             }
-            // If the response is empty although the log is readable up to the end offset, skip to the end: compaction
-            // may have removed the remaining records.
+            // Compaction may have removed the last records before `end_offset`. So if the response is empty even though
+            // the log is readable up to that offset, treat the partition as fully read.
             let visible = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
             if is_empty && partition.end_offset.is_some_and(|end| end <= visible) {
                 partition.next_offset = visible;
@@ -316,14 +316,14 @@ impl Fetcher {
         by_id.map_or_else(|| topic.topic.as_str().into(), |(name, _)| name.clone())
     }
 
-    /// Sets the position to reset to when the fetch offset is beyond the end of a partition: the topic was recreated,
-    /// or the log was truncated after a leader change. The default is the end of the partition.
+    /// Sets where to resume if the fetch offset is beyond the end of a partition. That happens when the topic is
+    /// recreated, or the log is truncated after a leader change. The default is [`Position::Latest`].
     pub fn set_restart(&mut self, position: Position) {
         self.restart = position;
     }
 
-    /// Resets an out-of-range offset: to the log start offset if it is too low, and to the position from
-    /// [`Fetcher::set_restart`] if it is too high.
+    /// Handles OFFSET_OUT_OF_RANGE. A fetch offset that is too low is reset to the log start offset. One that is too
+    /// high is reset to the position given to [`Fetcher::set_restart`].
     async fn reset(&mut self, key: &TopicPartition) -> Result<(), ToolError> {
         let mut bounds = Vec::new();
         for timestamp in [EARLIEST, LATEST] {

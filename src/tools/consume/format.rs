@@ -119,7 +119,7 @@ impl std::str::FromStr for Format {
 }
 
 impl Format {
-    /// Appends a record to `out`. Null is written as `null`, as by Kafka's console consumer.
+    /// Appends a record to `out`. A null key or value is written as `null`, as in Kafka's console consumer.
     pub fn write(&self, record: ConsumedRecord<'_>, out: &mut Vec<u8>) {
         let parts = match self {
             Self::Text(parts) => parts,

@@ -37,8 +37,8 @@ pub struct GroupConsumer {
     /// The start position for partitions without a committed offset.
     from: Position,
     is_read_committed: bool,
-    /// A counter that increases whenever the coordinator removes this member from the group. Copied from the last
-    /// assignment (`Assignment::term`).
+    /// The number of times this member had been fenced as of its last assignment (`Assignment::term`). A change means
+    /// that the member lost its partitions, so `positions` must not be committed.
     term: u32,
     /// The offset of the next record to print, for each partition that this member owns.
     positions: BTreeMap<TopicPartition, i64>,
@@ -63,14 +63,14 @@ impl GroupConsumer {
         }
     }
 
-    /// Runs until `left` records have been printed, stdout is closed, or a signal arrives. Then commits and leaves
-    /// the group. A second signal abandons these last two steps.
+    /// Runs until `left` records have been printed, stdout is closed, or a signal arrives. Then commits the offsets and
+    /// leaves the group. A signal during this cleanup aborts it.
     ///
     /// # Errors
     /// The group or a partition cannot be read, or the last offsets cannot be committed.
     pub async fn run(mut self, left: u64, format: &Format) -> Result<Report, ToolError> {
         let mut stop =
-            Stop::listen().map_err(|error| ToolError::Usage(format!("signals cannot be caught: {error}")))?;
+            Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
         let consumed = tokio::select! {
             biased;
             _ = stop.requested() => Ok(()),
@@ -108,8 +108,8 @@ impl GroupConsumer {
                 return Ok(());
             }
             out.clear();
-            // Use the fetcher's positions, which also skip transaction markers. But once `left` is 0, some fetched
-            // records may not have been printed, so advance only past the printed ones.
+            // Prefer the fetcher's positions, because they advance past transaction markers. Once `--max-messages` is
+            // reached, the fetcher may be ahead of the output, so advance only past the printed records.
             if left > 0 {
                 self.positions = self.fetcher.positions()
             } else {
@@ -180,7 +180,8 @@ impl GroupConsumer {
     }
 }
 
-/// Stores the offset after `record` in `last`. Records arrive grouped by partition, so only the final entry is checked.
+/// Updates `last`, the list of each partition's next offset, to point past `record`. Records arrive grouped by
+/// partition, so if the partition already has an entry, it is at the end of the list.
 fn advance(last: &mut Vec<(TopicPartition, i64)>, record: &ConsumedRecord<'_>) {
     let next = record.offset + 1;
     match last.last_mut() {

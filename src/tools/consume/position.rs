@@ -45,7 +45,7 @@ impl std::str::FromStr for Position {
         match text.parse::<i64>() {
             Ok(offset) if offset >= 0 => Ok(Self::Offset(offset)),
             Ok(offset) => Ok(Self::BeforeEnd(offset.saturating_neg())),
-            Err(_) => Err("it must be earliest, latest, an offset, or @ and a time".to_owned()),
+            Err(_) => Err("it must be earliest, latest, an offset, or a time such as @2h".to_owned()),
         }
     }
 }

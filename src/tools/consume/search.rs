@@ -49,7 +49,8 @@ pub struct SearchResult {
     pub searched: u64,
     /// True if there are no older records that could match.
     pub is_complete: bool,
-    /// For a search of a single partition, the `before` offset of the next page.
+    /// The offset to pass as [`Search::before`] to get the next page of results. Only meaningful for a single
+    /// partition.
     pub continues_before: Option<i64>,
 }
 

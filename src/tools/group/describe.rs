@@ -43,13 +43,13 @@ pub struct DescribedGroup {
     pub group: ListedGroup,
     /// The node id of the coordinator.
     pub coordinator: i32,
-    /// The assignor that the members use; empty if there are none.
+    /// The assignor that the members use; empty if the group has no members.
     pub assignor: String,
     /// The members.
     pub members: Vec<Member>,
-    /// The progress on each partition with a committed offset or a member.
+    /// The group's progress on each partition that has a committed offset or is assigned to a member.
     pub offsets: Vec<PartitionOffset>,
-    /// The latest changes of the group, oldest first; only with `--events`.
+    /// The group's recent rebalance events, oldest first; only with `--events`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<GroupEvent>,
 }
@@ -64,7 +64,7 @@ pub struct Member {
     pub instance_id: Option<String>,
     /// The `client.id`.
     pub client_id: String,
-    /// The address from which it connects.
+    /// The address that the member connects from.
     pub host: String,
     /// The assigned partitions, as `TOPIC-PARTITION`.
     pub partitions: BTreeSet<String>,
@@ -75,13 +75,13 @@ pub struct Member {
 pub struct PartitionOffset {
     /// The topic.
     pub topic: String,
-    /// The number of the partition.
+    /// The partition number.
     pub partition: i32,
     /// The committed offset; null if there is none.
     pub committed_offset: Option<i64>,
     /// The high watermark; null if the partition has no leader.
     pub end_offset: Option<i64>,
-    /// The number of offsets from the committed one to the high watermark. Includes records of open transactions.
+    /// The high watermark minus the committed offset. Includes records of open transactions.
     pub lag: Option<i64>,
     /// The id of the member to which the partition is assigned.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -12,14 +12,14 @@ use crate::protocol::string;
 use crate::report::Table;
 use crate::time::format_datetime;
 
-/// A change of a group.
+/// An event in a group's rebalance history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct GroupEvent {
     /// The time, in milliseconds since the Unix epoch.
     pub time_ms: i64,
-    /// The change in plain words, with the reason that the client gave.
+    /// A description of the event, including any reason that the client gave.
     pub reason: String,
-    /// The id of the member that caused it; empty if none did.
+    /// The id of the member that caused the event; empty if none did.
     pub member: String,
     /// The `client.id` of the member.
     pub client_id: String,

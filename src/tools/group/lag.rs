@@ -20,8 +20,8 @@ use crate::protocol::string;
 /// The fetch size per partition when only one record is needed. It equals the producer's default `batch.size`.
 const FIRST_RECORD_BYTES: i32 = 16 << 10;
 
-/// Returns each group's total lag in records, on `topic` or on all topics. Groups without committed offsets, or that
-/// the client may not see, are omitted. The lag is `None` if no partition has a leader.
+/// Returns each group's total lag in records, on `topic` or on all topics. A group is omitted if it has no committed
+/// offsets or the client may not describe it. The lag is `None` if none of the group's partitions has a leader.
 ///
 /// # Errors
 /// A broker cannot be reached.
@@ -56,9 +56,9 @@ pub async fn lags(
     Ok(with_offsets.map(|(name, offsets)| (name.clone(), sum(offsets))).collect())
 }
 
-/// Returns for each partition the timestamp of the first record that a group has not committed yet, in milliseconds
-/// since the Unix epoch. Partitions without such a record are omitted. So are those that were not read before the
-/// timeout or the first error, such as an authorization failure.
+/// Returns the timestamp of each partition's first record at or after the committed offset, in milliseconds
+/// since the Unix epoch. Partitions without such a record are omitted. Fetching stops at the timeout or at the first
+/// error, such as an authorization failure. The timestamps found so far are then returned.
 pub async fn first_unread_timestamps(
     cluster: Cluster,
     offsets: &[PartitionOffset],

@@ -33,7 +33,7 @@ pub struct ListedGroup {
     pub name: String,
     /// `classic`, `consumer`, `share` or `streams`.
     pub r#type: String,
-    /// Kafka's name of the state, such as `Stable`.
+    /// The group state, such as `Stable`.
     pub state: String,
     /// The protocol type, such as `consumer`; empty if the group has never had a member.
     pub protocol: String,

@@ -24,7 +24,7 @@ pub async fn committed(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<To
     fetch(cluster, group, None).await
 }
 
-/// Returns the committed offsets of partitions, after the transactions that may change them have ended (KIP-447).
+/// Returns the committed offsets of `partitions`. Waits for pending transactional offset commits first (KIP-447).
 ///
 /// # Errors
 /// As for [`committed`], or a transactional offset commit is still pending after the timeout.
@@ -76,7 +76,7 @@ pub fn offsets_of(group: OffsetFetchResponseGroup) -> Result<BTreeMap<TopicParti
     Ok(offsets)
 }
 
-/// Commits offsets: for a member, given by its id and epoch, or for a group without members.
+/// Commits offsets. `member` is the id and epoch of the committing member; pass `None` for an empty group.
 ///
 /// # Errors
 /// The coordinator cannot be reached.
@@ -101,8 +101,8 @@ pub async fn commit(
     let code = |response: &OffsetCommitResponse| {
         let first = response.topics.first().and_then(|topic| topic.partitions.first());
         let code = first.map_or(0, |partition| partition.error_code);
-        // An unknown topic is normally retried, since it may be new. But a member has already read from the topic, so
-        // the topic must have been deleted. Return 0 to keep `call_coordinator` from retrying.
+        // `call_coordinator` retries UNKNOWN_TOPIC_OR_PARTITION, in case the topic was just created. A member has
+        // already read from the topic, so here the error means that it was deleted. Return 0 to prevent the retry.
         if is_member && code == ErrorCode::UnknownTopicOrPartition.code() { 0 } else { code }
     };
     let (id, epoch) = member.unwrap_or((StrBytes::default(), -1));

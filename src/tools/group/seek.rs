@@ -31,7 +31,7 @@ pub struct SeekArgs {
     /// Shows the new offsets and changes nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Shows the new offsets as lines for `--from-file`, and changes nothing.
+    /// Prints the new offsets in the CSV format that `--from-file` reads, and changes nothing.
     #[arg(long)]
     export: bool,
 }

@@ -77,7 +77,7 @@ fn dump_file(path: &Path, args: &DumpArgs, output: &mut Output) -> io::Result<bo
             let producers = Producers::from_snapshot(&host::fs::read(path)?, base, Timestamp(0), i64::MAX);
             output.lines(producers.map_err(io::Error::other)?.active())?;
         }
-        _ => return Err(io::Error::other("it is neither a segment nor an index nor a snapshot")),
+        _ => return Err(io::Error::other("unknown file extension: expected a segment, an index or a snapshot")),
     }
     Ok(true)
 }

@@ -106,7 +106,7 @@ pub struct RecordLine {
     value: Option<JsonBytes>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     headers: Vec<(JsonBytes, Option<JsonBytes>)>,
-    /// The record in readable form, if it belongs to an internal topic.
+    /// The record in readable form, if it is a control record or belongs to an internal topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded: Option<String>,
 }
@@ -209,7 +209,7 @@ pub struct ProducerLine {
     last_sequence: i32,
     last_timestamp: i64,
     coordinator_epoch: i32,
-    /// The offset at which its open transaction starts, or -1.
+    /// The first offset of the producer's open transaction; -1 if there is none.
     transaction_start: i64,
     last_offset: i64,
 }

@@ -17,7 +17,7 @@ use crate::report::Report;
 pub struct Verification {
     /// The number of checked logs.
     logs: usize,
-    /// The size of their segments.
+    /// The total size of the checked segments.
     bytes: u64,
     problems: Vec<FileProblem>,
 }

@@ -21,13 +21,13 @@ use crate::report::Report;
 /// The options of commands that move replicas. The move continues if the command is interrupted.
 #[derive(Debug, clap::Args)]
 pub struct ExecuteArgs {
-    /// Limits the traffic of the move on each broker, in bytes per second. The limit is removed at the end.
+    /// Throttles the move to this many bytes per second on each broker. The throttle is removed after the move.
     #[arg(long, value_name = "BYTES")]
     throttle: Option<u64>,
     /// Only shows the plan.
     #[arg(long)]
     pub dry_run: bool,
-    /// Returns once the moves have started. Use `ottla partition move --wait` to wait and remove the throttle.
+    /// Returns once the moves have started. Run `ottla partition move --wait` later to remove the throttle.
     #[arg(long, conflicts_with = "dry_run")]
     no_wait: bool,
 }
@@ -164,7 +164,7 @@ async fn overtaken(cluster: &mut Cluster, plan: &[Move]) -> Result<BTreeMap<Key,
             present.map(|it| ((it.topic.clone(), it.partition), it.replicas)).collect();
         let error = |planned: &Move| {
             let found = replicas.get(&key(planned));
-            let reason = format!("the move was stopped; the replicas are {}", joined(found.into_iter().flatten()));
+            let reason = format!("move cancelled or superseded; replicas: {}", joined(found.into_iter().flatten()));
             let error = ToolError::Kafka { code: ErrorCode::NoReassignmentInProgress.code(), message: Some(reason) };
             (found != Some(&planned.to)).then(|| (key(planned), error))
         };

@@ -23,7 +23,7 @@ pub struct DirMove {
     pub log_dir: String,
 }
 
-/// The timeout for a broker to create a new replica, or to start copying an existing one.
+/// How long to wait for a broker to create a new replica, or to start copying an existing one.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -77,7 +77,7 @@ pub async fn wait(cluster: &mut Cluster, moves: &[DirMove]) -> Result<BTreeMap<D
                 Progress::Copying => deadline = monotonic().plus(START_TIMEOUT),
                 Progress::Elsewhere if monotonic() < deadline => {}
                 Progress::Elsewhere => {
-                    let message = Some("the replica is in another log directory".to_owned());
+                    let message = Some("the replica did not move to the requested log directory".to_owned());
                     let code = ErrorCode::LogDirNotFound.code();
                     errors.insert(wanted.clone(), ToolError::Kafka { code, message });
                     break;

@@ -21,7 +21,7 @@ pub struct Moves {
     /// The moves between the log directories of a broker.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     log_dirs: Vec<DirMoveReport>,
-    /// The replicas before the move, in the format of `--reassignment-json-file`, to undo it.
+    /// The assignment before the move. To roll back, save it to a file for `--reassignment-json-file`.
     previous: ReassignmentFile,
 }
 

@@ -36,8 +36,8 @@ impl Move {
 pub type Plan = Vec<Move>;
 
 /// Plans replicas for `partitions`. Each replica on a `drained` broker moves to the least loaded of `brokers`,
-/// preferably in a rack that the partition does not use yet. A broker's load is its number of replicas among the
-/// `counted` partitions. All other replicas stay where they are, even on brokers that are down.
+/// preferably in a rack that the partition does not use yet. All other replicas stay where they are, even on brokers
+/// that are down. A broker's load is the number of partitions in `counted` that have a replica on it.
 ///
 /// # Errors
 /// There are fewer brokers than replicas.
@@ -110,7 +110,8 @@ pub fn spread(
     Ok(plan)
 }
 
-/// Balances replica counts: keeps moving replicas to brokers that have at least two fewer than the source.
+/// Balances replica counts: moves a replica whenever another broker has at least two fewer replicas than its current
+/// broker. Skips moves that would leave the partition in fewer racks.
 fn even_out(plan: &mut Plan, brokers: &Brokers) {
     let mut load: BTreeMap<i32, usize> = brokers.keys().map(|id| (*id, 0)).collect();
     for id in plan.iter().flat_map(|planned| &planned.to) {
@@ -140,7 +141,7 @@ fn even_out(plan: &mut Plan, brokers: &Brokers) {
     }
 }
 
-/// Picks the broker for a replica that joins `replicas` or replaces `old`: by rack diversity, then by load.
+/// Picks the broker for a new replica, which replaces `old` if given. Prefers an unused rack, then the lowest load.
 fn best(replicas: &[i32], old: Option<i32>, brokers: &Brokers, load: &BTreeMap<i32, usize>) -> Option<i32> {
     let others: Vec<i32> = replicas.iter().filter(|id| Some(**id) != old).copied().collect();
     let free = brokers.keys().filter(|id| !replicas.contains(id));

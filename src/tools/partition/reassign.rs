@@ -32,10 +32,10 @@ pub struct MoveArgs {
     /// A file with the new assignment, in the format of `kafka-reassign-partitions`.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "broker_list", "replication_factor"])]
     reassignment_json_file: Option<PathBuf>,
-    /// Cancels the moves of the given topics or file; by default, all moves.
+    /// Cancels moves in progress: all of them, or those selected by `--topic` or `--reassignment-json-file`.
     #[arg(long, conflicts_with_all = ["broker_list", "replication_factor", "wait"])]
     cancel: bool,
-    /// Starts no move, but waits for those in progress, and then removes all throttles.
+    /// Waits for the moves already in progress, then removes all replication throttles.
     #[arg(long, conflicts_with_all = ["topic", "reassignment_json_file", "dry_run", "no_wait", "throttle"])]
     wait: bool,
     #[command(flatten)]

@@ -14,7 +14,7 @@ use crate::error::ToolError;
 /// The replicas of partitions, in the format of `--reassignment-json-file`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ReassignmentFile {
-    // Optional in input files, but always present in the output that the schema describes.
+    // Input files may omit the version. The output always includes it, so the schema shows no default.
     #[serde(default = "default_version")]
     #[schemars(!default)]
     version: i32,
@@ -83,7 +83,7 @@ impl ReassignmentFile {
         self.partitions.iter().map(|it| it.topic.clone()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Returns a move for each replica for which the file names a log directory.
+    /// Returns a log directory move for each `log_dirs` entry other than `any`.
     pub fn dir_moves(&self) -> Vec<DirMove> {
         let of = |it: &Assignment| -> Vec<DirMove> {
             let dirs = it.replicas.iter().zip(&it.log_dirs).filter(|(_, dir)| *dir != "any");

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_throttle_is_removed_although_a_topic_was_deleted() {
+    async fn the_throttle_is_removed_even_if_a_topic_was_deleted() {
         static ALTERED: AtomicUsize = AtomicUsize::new(0);
         let respond: Respond = |key, version| {
             let deleted = ErrorCode::UnknownTopicOrPartition;

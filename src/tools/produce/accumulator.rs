@@ -20,7 +20,7 @@ pub struct Accumulator {
     batch_size: usize,
     /// The partition for all records, if `--partition` is given.
     fixed: Option<usize>,
-    /// The partition for records without a key. It changes when its batch is full or taken.
+    /// The partition for records without a key. The next partition is used once the batch is full or sent.
     sticky: usize,
     partitions: Vec<Partition>,
 }
@@ -57,7 +57,7 @@ impl Accumulator {
         }
     }
 
-    /// Sets the partition count, the `first` sticky partition and, for an idempotent producer, its id and epoch.
+    /// Sets the partition count, the initial sticky partition (`first`), and the producer id and epoch, if any.
     pub fn start(&mut self, partitions: usize, first: usize, producer: Option<(ProducerId, ProducerEpoch)>) {
         self.partitions.resize_with(partitions, Partition::default);
         self.sticky = first;
@@ -143,7 +143,8 @@ impl Partition {
         if settings.producer_id.is_some() { Sequence(self.next_sequence) } else { Sequence::NONE }
     }
 
-    /// Returns true if the open batch has more than `room` bytes.
+    /// Returns true if the open batch is too full for the next record. `room` is the batch size limit minus the size of
+    /// that record.
     fn is_full(&self, room: usize) -> bool {
         self.open.as_ref().is_some_and(|open| open.uncompressed_len() > room)
     }

@@ -12,7 +12,7 @@ pub struct LineReader {
     key_separator: Option<Bytes>,
     null_marker: Option<Vec<u8>>,
     headers: Vec<(String, String)>,
-    /// The start of a line whose end was not read yet.
+    /// The start of a line whose end has not been read yet.
     partial: Vec<u8>,
     /// The number of complete lines read so far.
     line: u64,

@@ -24,7 +24,7 @@ use crate::protocol::topic_name;
 const MAX_BUFFERED: usize = 64 << 20;
 /// No more batches are added to a request once it exceeds this size.
 const MAX_REQUEST: usize = 8 << 20;
-/// The time for which batches are retried before the command fails (`delivery.timeout.ms`).
+/// How long batches are retried before the command fails (`delivery.timeout.ms`).
 const DELIVERY_TIMEOUT_MS: u64 = 120_000;
 /// How long to wait for the broker to auto-create the topic.
 const TOPIC_TIMEOUT_MS: u64 = 10_000;

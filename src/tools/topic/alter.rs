@@ -54,7 +54,7 @@ pub struct DeleteArgs {
     dry_run: bool,
 }
 
-/// Changes configurations first, and adds partitions to the topics where that succeeded.
+/// Changes configurations, then adds partitions. A topic whose configuration change fails gets no new partitions.
 pub async fn alter(cluster: &mut Cluster, args: &AlterArgs) -> Result<Report, ToolError> {
     let mut outcomes: BTreeMap<String, Result<(), ToolError>> =
         args.topics.iter().map(|topic| (topic.clone(), Ok(()))).collect();

@@ -64,7 +64,7 @@ pub struct DescribedTopic {
 /// A partition.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct DescribedPartition {
-    /// Its number.
+    /// The partition index.
     pub partition: i32,
     /// The node id of the leader; null while there is none.
     pub leader: Option<i32>,
@@ -72,7 +72,7 @@ pub struct DescribedPartition {
     pub replicas: Vec<i32>,
     /// The replicas that are in sync.
     pub isr: Vec<i32>,
-    /// The offset of the first record; null if it is not known.
+    /// The log start offset; null if it is not known.
     pub start_offset: Option<i64>,
     /// The high watermark: the offset up to which consumers can read.
     pub end_offset: Option<i64>,

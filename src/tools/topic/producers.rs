@@ -26,9 +26,9 @@ pub struct TopicProducer {
     pub host: String,
     /// The principal, such as `User:alice`.
     pub principal: String,
-    /// The rate of records in about the last minute.
+    /// Records per second, averaged over roughly the last minute.
     pub records_per_second: f64,
-    /// The rate of bytes in about the last minute, compressed as the client sends them.
+    /// Bytes per second after the client's compression, averaged over roughly the last minute.
     pub bytes_per_second: f64,
     /// The time of the last write, in milliseconds since the Unix epoch.
     pub last_write_ms: i64,

@@ -65,7 +65,8 @@ pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, To
             producer_epoch: ProducerEpoch(producer.producer_epoch as i16),
             transaction_result: false,
             topics: topics.into_iter().map(topic).collect(),
-            // The coordinator epoch is unknown until the producer's first marker. Use 0, which fences no coordinator.
+            // If the partition has no marker for this producer yet, the coordinator epoch is unknown. Fall back to 0,
+            // which cannot fence any coordinator.
             coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
             ..Default::default()
         };

@@ -26,13 +26,14 @@ pub struct BlockingArgs {
 /// The output of `ottla txn blocking`.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct BlockingTransactions {
-    /// The open transactions, those that block the most records first.
+    /// The open transactions, sorted by how many offsets they block, in descending order.
     pub transactions: Vec<BlockingTransaction>,
     /// The partitions that could not be checked, for example because their leader is down.
     pub unchecked: Vec<String>,
 }
 
-/// An open transaction on a partition. Consumers with `isolation.level=read_committed` wait for its end.
+/// An open transaction on a partition. Consumers with `isolation.level=read_committed` cannot read past its first
+/// offset until it ends.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct BlockingTransaction {
     /// The producer, with the partition and the offset at which the transaction starts.
@@ -40,8 +41,8 @@ pub struct BlockingTransaction {
     pub producer: Producer,
     /// The number of offsets from the start of the transaction to the high watermark.
     pub waiting: i64,
-    /// The transactional id. Null if the client may not describe it, or if the transaction hangs, has just begun or has
-    /// just ended.
+    /// The transactional id. Null if the client is not authorized to describe it. Also null if the transaction is
+    /// hanging, has only just begun, or has just ended.
     pub transactional_id: Option<String>,
 }
 
@@ -76,7 +77,7 @@ pub async fn list(cluster: &mut Cluster, args: &BlockingArgs) -> Result<Report, 
     Ok(Report::new(text, &found).failed_if(!found.unchecked.is_empty()))
 }
 
-/// Returns the open transactions on these partitions, or on all partitions.
+/// Returns the open transactions on the given partitions, or on all partitions if `arguments` is empty.
 ///
 /// # Errors
 /// A broker cannot be reached, or a coordinator has not loaded its transactions yet.
@@ -115,7 +116,7 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
     Ok(BlockingTransactions { transactions, unchecked })
 }
 
-/// Returns true if an offset lookup failed, unless the topic has been deleted.
+/// Returns true if an offset lookup failed for any reason other than a deleted topic.
 fn is_unavailable(offset: Option<&Result<i64, ToolError>>) -> bool {
     match offset {
         Some(Ok(_)) => false,

@@ -20,13 +20,13 @@ pub struct HangingArgs {
     /// Topics, or some of their partitions; all topics by default.
     #[arg(value_name = "TOPIC[:PARTITION,...]", add = completion::topics())]
     partitions: Vec<TopicPartitions>,
-    /// The brokers' `transaction.max.timeout.ms`. Transactions that wrote a record within this time are ignored.
+    /// Ignores transactions that wrote a record within this time. Should match `transaction.max.timeout.ms`.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "15m")]
     max_transaction_timeout: i64,
 }
 
-/// Lists the open transactions that are hanging on a partition: they have not written to it recently, and their
-/// coordinator does not list that partition as part of the transaction.
+/// Lists hanging transactions. An open transaction is hanging on a partition if its producer has not written there
+/// recently and the coordinator does not list the partition as part of the transaction.
 pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, ToolError> {
     let selected: Vec<TopicPartition> = match args.partitions.as_slice() {
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),

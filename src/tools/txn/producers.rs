@@ -25,7 +25,7 @@ pub struct ProducersArgs {
     partitions: Vec<TopicPartitions>,
 }
 
-/// Producers on partitions.
+/// The output of `ottla txn producers` and `ottla txn hanging`.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ProducerList {
     pub producers: Vec<Producer>,
@@ -142,9 +142,9 @@ async fn read(
     Ok(producers)
 }
 
-/// Returns transactional ids by producer id and partition. Includes only partitions that the coordinator lists in an
-/// open transaction of that producer. Coordinators silently omit the transactional ids that the client may not
-/// describe.
+/// Looks up the transactional ids of `producers`. The result is keyed by producer id and partition, with one entry for
+/// each partition that a coordinator lists in an open transaction. Coordinators silently omit ids that the client is
+/// not authorized to describe.
 ///
 /// # Errors
 /// A coordinator cannot be reached, or has not loaded its transactions yet.

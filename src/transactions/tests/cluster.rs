@@ -1,8 +1,8 @@
 //! A randomized cluster simulation: producers that share transactional ids, partitions with their producer state, a
 //! coordinator that fails over, and a network that loses, duplicates and reorders messages.
 //!
-//! At the end of a run, no transaction may be open or torn: each transaction's records must be all committed or all
-//! aborted, in every partition, as acknowledged to its producer.
+//! At the end of a run, no transaction may be open or torn (partly committed and partly aborted). If a producer's
+//! EndTxn was acknowledged, the transaction must have the outcome that the producer requested.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +45,7 @@ enum From {
     Partition(Box<Message>),
 }
 
-/// The progress of a client: the request that it retries until it gets the response.
+/// A client's current step. The client retries the step's request until it gets a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Init,

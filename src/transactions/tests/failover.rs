@@ -1,4 +1,5 @@
-//! A new coordinator has loaded records that may still be lost: it acknowledges nothing that depends on them.
+//! Coordinator failover. A new coordinator may load records that are above the high watermark and could still be lost.
+//! Responses and markers that depend on those records must wait until the records are replicated.
 
 use machine::Shard;
 use model::{ErrorCode, ProducerIdAndEpoch};
@@ -24,7 +25,7 @@ fn start() -> (Coordinator, ProducerIdAndEpoch) {
 }
 
 #[test]
-fn a_partition_belongs_to_a_transaction_once_its_record_is_committed() {
+fn add_partitions_and_verification_wait_until_the_loaded_record_is_replicated() {
     let (first, producer) = start();
     let request = partitions(producer, 0);
     let mut next = take_over(first, Request::AddPartitions(request.clone()));
@@ -48,7 +49,7 @@ fn a_partition_belongs_to_a_transaction_once_its_record_is_committed() {
 }
 
 #[test]
-fn markers_are_written_once_the_end_of_the_transaction_is_committed() {
+fn markers_wait_until_the_prepare_commit_record_is_replicated() {
     let (mut first, producer) = start();
     assert_eq!(first.add(producer, 0), ErrorCode::None);
     let end = EndTxn { id: ID.into(), producer, commit: true, version: TransactionVersion::V2 };

@@ -10,7 +10,7 @@ use model::ErrorCode;
 use super::{ClientRequest, InvalidResponse, encode_request};
 use crate::guard::Malformed;
 
-/// The version of the ApiVersions request. Every Apache Kafka broker supports it, and the response lists all APIs.
+/// The ApiVersions version to send. Every Apache Kafka broker supports v0, and even a v0 response lists all APIs.
 const API_VERSIONS: i16 = 0;
 
 /// The versions of each API that a peer supports. Send [`PeerVersions::request`], decode the response with

@@ -88,7 +88,7 @@ fn reference(version: i16) -> FetchResponse {
 }
 
 #[test]
-fn every_version_is_encoded_exactly_as_by_the_codec() {
+fn the_encoding_matches_the_codec_in_every_version() {
     for version in 4..=18 {
         let mut expected = BytesMut::new();
         expected.put_i32(0);

@@ -1,6 +1,6 @@
 //! Replaces invalid UTF-8 in a request's strings, as Java does: each malformed sequence becomes U+FFFD. The decoder
-//! (kafka-protocol) rejects such strings, but clients do send them (a bitmap as offset commit metadata, or names in
-//! another encoding).
+//! (kafka-protocol) rejects such strings, but clients do send them: some store binary data in offset commit metadata,
+//! and some use another character encoding for names.
 
 use crate::text;
 

@@ -1,10 +1,10 @@
-//! Encodes and decodes a single field: at its position, as a tagged field, or not at all.
+//! Encodes and decodes a single field. In a given version, a field is untagged, tagged or absent.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{DecodeError, EncodeError, Encoding, Field, Tags, Value, read_varint, write_varint};
 
-/// Encodes `value` at its position, unless it is a tagged field in this version. A field that this version lacks is
+/// Encodes an untagged field; tagged fields are left to [`TagsWriter`]. A field that this version lacks is
 /// skipped if it is ignorable or has its default value; otherwise encoding fails.
 pub fn write<T: Value>(
     field: &Field,
@@ -105,7 +105,7 @@ impl<'a> TagsWriter<'a> {
     }
 }
 
-/// Writes a varint into one reserved byte. If the varint is longer, shifts the following bytes to make room.
+/// Replaces the placeholder byte at `position` with a varint, shifting the following bytes if it needs more room.
 fn put_varint_at(out: &mut BytesMut, position: usize, value: u32) {
     if let (Ok(byte @ ..0x80), Some(place)) = (u8::try_from(value), out.get_mut(position)) {
         *place = byte;

@@ -1,4 +1,4 @@
-//! The message layouts that `schema!` declares, as data, so that a test can compare them with Kafka's JSON schemas.
+//! Describes the messages declared with `schema!`. A test compares these descriptions with Kafka's JSON schemas.
 
 /// An inclusive range of versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl Versions {
 /// A message, record or nested structure.
 #[derive(Clone, Copy, Debug)]
 pub struct Layout {
-    /// Kafka's name.
+    /// Its name in Kafka's JSON schemas.
     pub name: &'static str,
     /// Kafka's `apiKey`; -1 if there is none.
     pub key: i16,
@@ -48,7 +48,7 @@ pub struct Field {
     pub tag: Option<u32>,
     /// The versions in which it may be null.
     pub nullable: Versions,
-    /// True if versions without the field drop its value silently.
+    /// True if its value is silently dropped when encoding a version that lacks the field.
     pub ignorable: bool,
     /// Its default in Rust's debug notation.
     pub default: fn() -> String,

@@ -14,7 +14,7 @@ use super::{DecodeError, EncodeError, Field, Kind, Layout};
 /// Tagged fields by tag.
 pub type Tags = BTreeMap<u32, Bytes>;
 
-/// The encoding of a value: the version of its message, and whether it is nullable or a tagged field.
+/// The encoding of a value: the version of its message, and whether the value is nullable or tagged.
 #[derive(Clone, Copy, Debug)]
 pub struct Encoding {
     /// The message's version.
@@ -68,7 +68,7 @@ pub trait Value: Sized + Clone + Debug + PartialEq {
     fn decode(input: &mut Bytes, encoding: Encoding) -> Result<Self, DecodeError>;
 }
 
-/// A type whose `Option` is a nullable field.
+/// A type that can be wrapped in `Option` to declare a nullable field.
 pub trait Nullable: Value {
     /// Appends the encoded value, or null.
     fn encode_nullable(value: Option<&Self>, out: &mut BytesMut, encoding: Encoding) -> Result<(), EncodeError>;

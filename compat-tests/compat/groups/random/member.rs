@@ -47,7 +47,7 @@ pub struct Member<'a> {
     address: &'a str,
     group: &'a str,
     instance: Option<String>,
-    /// A name for the history that stays the same when the member id changes.
+    /// The member's name in the group history. Unlike the member id, it never changes.
     name: String,
     rng: Rng,
     history: &'a GroupHistory,
@@ -71,7 +71,7 @@ impl<'a> Member<'a> {
     /// Runs the member until `over` is set, and then leaves the group.
     ///
     /// # Errors
-    /// A response violates the protocol or the group's history.
+    /// A response violates the protocol or contradicts the group's history.
     pub fn run(mut self, no_failures: &AtomicBool, over: &AtomicBool) -> Result<()> {
         while !over.load(Ordering::Relaxed) {
             self.history.set_active(&self.name, false);
@@ -88,7 +88,7 @@ impl<'a> Member<'a> {
     }
 
     /// Sends JoinGroup and closes the connection before the response. The member then forgets its id, so that its next
-    /// JoinGroup cannot race with this one: if two requests with the same member id are pending, Apache Kafka responds
+    /// JoinGroup cannot race with this one. If two requests with the same member id are pending, Apache Kafka responds
     /// only to the one that arrived last.
     fn disconnect_while_joining(&mut self) -> Result<()> {
         let request = self.join_request();
@@ -171,7 +171,7 @@ impl<'a> Member<'a> {
             let (acknowledged, committed) = (before.get(partition), offsets.get(partition));
             ensure!(
                 committed >= acknowledged,
-                "partition {partition}: {acknowledged:?} was acknowledged, but {committed:?} is committed"
+                "partition {partition}: offset {acknowledged:?} was acknowledged, but OffsetFetch gave {committed:?}"
             );
         }
         self.history.set_active(&self.name, true);

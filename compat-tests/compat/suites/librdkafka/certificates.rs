@@ -18,8 +18,8 @@ use crate::kit::{Layout, Stopwatch, jars};
 use crate::pause;
 
 const TEST: &str = "0097_ssl_verify";
-/// librdkafka reports a different error than the test expects if the server's certificate arrives before the client's
-/// first read, as it may on a busy machine. So the handshakes with the bootstrap server are delayed.
+/// Delay of each TLS handshake with the bootstrap server. Without it, on a busy machine, the server's certificate may
+/// arrive before the client's first read. librdkafka then reports a different error than the test expects.
 const HANDSHAKE_DELAY: Duration = Duration::from_millis(250);
 const OPENSSL: &[&str] = &[
     "req -x509 -newkey rsa:2048 -nodes -keyout ca-key.pem -out ca.pem -subj /CN=authority -days 30",

@@ -1,5 +1,5 @@
-//! librdkafka's tests of SASL, on three nodes: 0126 (OIDC), 0135 (new credentials) and 0142 (re-authentication). The
-//! full tests need share groups, so the subtests without a share consumer are selected by name.
+//! Runs librdkafka's SASL tests on three nodes: 0126 (OIDC), 0135 (new credentials) and 0142 (re-authentication).
+//! Subtests that need share groups are left out; the others are selected by name.
 
 use std::process::Command;
 
@@ -25,7 +25,7 @@ const SCRAM: &Parts = &[
 const UNSIGNED_TOKENS: &Parts = &[("0142", "do_test_oauthbearer:", 4)];
 const OIDC: &Parts = &[("0126", "do_test_produce_consumer_with_OIDC", 19), ("0126", "do_test_OIDC", 3)];
 
-/// The `openssl` commands that create the key with which a client signs its token requests (RFC 7523).
+/// The `openssl` commands that create the client's key for signing token requests (RFC 7523).
 const OPENSSL: &[&str] =
     &["genrsa -out key.pem 2048", "pkcs8 -topk8 -in key.pem -out encrypted-key.pem -passout pass:secret"];
 
@@ -80,8 +80,8 @@ fn with_tokens(layout: Layout) -> Layout {
         .with_listener("USERS", "SASL_PLAINTEXT", 0)
         .with("sasl.enabled.mechanisms", "OAUTHBEARER")
         .with("listener.name.users.oauthbearer.sasl.jaas.config", &module)
-        // The tests use tokens that live for half of `connections.max.reauth.ms`. Keep the value high, because brokers
-        // permit only one re-authentication per second.
+        // The tests' tokens expire after half of `connections.max.reauth.ms`. A low value would make clients
+        // re-authenticate more than once per second, which brokers reject.
         .with("connections.max.reauth.ms", "20000")
 }
 

@@ -51,7 +51,7 @@ impl<'a> Client<'a> {
         Self { id, metadata_client: MetadataClient::new(run, number), connections: BTreeMap::new() }
     }
 
-    /// Sends a request until the response has no retriable error.
+    /// Sends a request, and retries it after connection failures and retriable errors.
     ///
     /// # Errors
     /// Time limit exceeded; the error says why the last attempt failed.
@@ -80,7 +80,7 @@ impl<'a> Client<'a> {
             is_retry = true;
             if since.left_of(LIMIT).is_none() {
                 let (api, id) = (R::KEY, &self.id);
-                return Err(why.context(format!("{id}: API {api} did not succeed at {to:?} within {LIMIT:?}")));
+                return Err(why.context(format!("{id}: request to {to:?} (API key {api}) kept failing for {LIMIT:?}")));
             }
             pause::short();
         }

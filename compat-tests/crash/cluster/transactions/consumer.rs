@@ -18,7 +18,7 @@ use crate::raw::{Connection, admin, frames, split_batches};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const WAIT_MS: i32 = 300;
-/// Time without a record after which the consumer looks for another leader.
+/// Time without a record after which the consumer looks up the leader again.
 const LEADER_CHECK: Duration = Duration::from_secs(2);
 /// The error codes that a leader change can cause. The consumer retries after them.
 const RETRIABLE: [i16; 8] = [3, 5, 6, 9, 56, 74, 75, 78];

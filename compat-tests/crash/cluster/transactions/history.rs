@@ -11,20 +11,20 @@ pub enum Outcome {
     Committed,
     /// The producer never sent EndTxn(commit), or was fenced before it did.
     Aborted,
-    /// The response to EndTxn(commit) was lost. The transaction may be committed or aborted, as a whole.
+    /// The response to EndTxn(commit) was lost. Either outcome is valid, as long as it is atomic.
     Unknown,
 }
 
 /// A transaction of one producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// Number of the producer, shared by all instances with the same transactional id.
+    /// Index of the producer, shared by all instances with the same transactional id.
     pub producer: usize,
-    /// Number of the transaction, which increases with each transaction of the producer.
+    /// Index of this transaction among the producer's transactions.
     pub number: u64,
     /// Number of records that were sent to each partition.
     pub records: BTreeMap<i32, u64>,
-    /// Input offsets: where the transaction started consuming, and the offset that it committed.
+    /// Start and end of the input range that the transaction consumed. The end is the offset that it commits.
     pub consumed: Option<(i64, i64)>,
     pub outcome: Outcome,
 }
@@ -34,7 +34,7 @@ pub struct Transaction {
 pub struct Written {
     pub producer: usize,
     pub transaction: u64,
-    /// Number of the record among those of the transaction in the same partition.
+    /// Index of the record among those that its transaction wrote to this partition.
     pub record: u64,
 }
 
@@ -64,14 +64,14 @@ pub struct View {
     pub records: Vec<(i64, Written)>,
 }
 
-/// Everything that is known after a test.
+/// The observations of all producers and consumers in a test.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     pub transactions: Vec<Transaction>,
     pub views: Vec<View>,
-    /// Committed offset of each producer that consumes.
+    /// Final committed input offset of each consume-transform-produce producer.
     pub committed_offsets: BTreeMap<usize, i64>,
-    /// Last stable offset and end offset of each partition, once no producer runs any more.
+    /// Last stable offset and high watermark of each partition, after all producers have stopped.
     pub ends: BTreeMap<i32, (i64, i64)>,
 }
 
@@ -209,8 +209,8 @@ mod tests {
         records
     }
 
-    /// Producer 0 has committed a transaction that consumed up to offset 2; producer 1 has aborted one, and lost the
-    /// response to the commit of another.
+    /// Returns a valid history. Producer 0 has committed a transaction that consumed up to offset 2. Producer 1 has
+    /// aborted its first transaction, and does not know the outcome of its second.
     fn valid() -> History {
         let second = |record: Written| Written { record: 1, ..record };
         let view = |consumer, partition, is_committed, all: &[Written]| View {
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_valid_history_has_no_fault_whatever_became_of_an_unknown_transaction() {
+    fn a_transaction_with_an_unknown_outcome_may_be_committed_or_aborted() {
         assert_eq!(valid().faults(), Vec::<String>::new());
         assert_eq!(
             after(|view| view.records.retain(|(_, it)| !view.is_committed || *it < B2)),

@@ -23,8 +23,8 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Versions, added, produced};
 use crate::raw::{Connection, admin};
 
-/// The first node coordinates all transactions, the second takes over, and the third leads the partition whose marker
-/// is late.
+/// Node ids. `COORDINATOR` coordinates all transactions until it is killed and `SUCCESSOR` takes over. `LEADER` leads
+/// the partition whose marker is late.
 const COORDINATOR: i32 = 1;
 const SUCCESSOR: i32 = 2;
 const LEADER: i32 = 3;
@@ -119,7 +119,7 @@ fn wait_for_coordinator(nodes: &Nodes) -> Result<()> {
     loop {
         let all = Connection::open(&nodes.server(SUCCESSOR)?.node.address()).and_then(|mut connection| {
             let request = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(30_000);
-            // Elect the preferred leaders in every iteration, because a replica cannot be elected until it is in sync.
+            // Keep requesting a preferred leader election: it fails until the preferred replica is back in the ISR.
             connection.call(2, &request)?;
             state::partitions(&mut connection)
         });

@@ -15,7 +15,7 @@ use crate::raw::record::{BatchOptions, Codec, NewRecord};
 use crate::raw::transaction::{Transactional, Versions, added, offset_committed, produced};
 use crate::rng::Rng;
 
-/// Transaction timeout: longer than most injected faults last, but short enough for the test to wait it out.
+/// Transaction timeout: longer than most injected outages, but short enough for the test to wait it out.
 const TIMEOUT_MS: i32 = 15_000;
 /// Errors after which a producer has to start again: INVALID_PRODUCER_EPOCH, PRODUCER_FENCED, TRANSACTION_ABORTABLE.
 const FENCED: [i16; 3] = [47, 90, 120];
@@ -127,8 +127,8 @@ impl<'a> Producer<'a> {
                 Ok(true)
             }
             code if FENCED.contains(&code) => {
-                // If a retried commit is fenced, record its outcome as unknown: either the transaction timed out, or an
-                // earlier attempt succeeded and its response was lost.
+                // If the producer is fenced while retrying a commit, the outcome is unknown: either the transaction
+                // timed out, or an earlier attempt succeeded and its response was lost.
                 if commit && reply.is_retry {
                     self.set_outcome(Outcome::Unknown);
                 }
@@ -152,7 +152,7 @@ impl<'a> Producer<'a> {
             number,
             records: records.clone(),
             consumed: to,
-            // Record the transaction as aborted for now: `transaction` updates the outcome after a commit.
+            // Record the transaction as aborted for now: `Self::transaction` updates the outcome after a commit.
             outcome: Outcome::Aborted,
         });
         let coordinator = Receiver::TransactionCoordinator;
@@ -203,9 +203,9 @@ impl<'a> Producer<'a> {
         match code {
             0 => Ok(true),
             code if FENCED.contains(&code) => Ok(false),
-            // A coordinator that was paused may reject a partition verification based on stale state, before it notices
-            // that it has been replaced. Clients that do not know TRANSACTION_ABORTABLE then get INVALID_TXN_STATE
-            // (48), so treat that error as fencing too.
+            // A coordinator that was paused may not know yet that it has been replaced. Its state is stale, so it may
+            // deny that the partition is part of the transaction. Clients that do not know TRANSACTION_ABORTABLE then
+            // get INVALID_TXN_STATE (48), so treat that error as fencing too.
             48 if self.versions.adds => Ok(false),
             code => bail!("{}: {api} returned error {code} in {:?}", self.client.id, self.transactions.last()),
         }
@@ -213,7 +213,7 @@ impl<'a> Producer<'a> {
 
     fn rejected(&self, api: &str, code: i16) -> Result<()> {
         if code == 0 {
-            bail!("{}: {api} of a fenced producer succeeded in {:?}", self.client.id, self.transactions.last());
+            bail!("{}: {api} from a fenced producer was accepted in {:?}", self.client.id, self.transactions.last());
         }
         Ok(())
     }

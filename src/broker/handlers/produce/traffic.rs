@@ -1,4 +1,4 @@
-//! Counts what a request writes to a topic, for the topic's list of producers.
+//! Counts the records and bytes that a Produce request appends to a topic, for the topic's per-producer metrics.
 
 use std::sync::Arc;
 

@@ -17,8 +17,8 @@ use crate::txn_verification::TransactionalAppend;
 /// Initial backoff between attempts to add a partition to a transaction. It doubles with each attempt.
 const FIRST_BACKOFF: Duration = Duration::from_millis(1);
 
-/// The results of the verification, by the indexes of topic and partition in the request. Only partitions with
-/// transactional records have an entry; empty for non-transactional requests.
+/// Verification results, keyed by the positions of the topic and the partition in the request. Only partitions with
+/// transactional records have an entry.
 #[derive(Default)]
 pub(super) struct VerifiedPartitions(BTreeMap<(usize, usize), Result<TransactionCheck, ProduceError>>);
 
@@ -34,9 +34,9 @@ impl Node {
     /// Verifies the partitions with transactional records.
     ///
     /// From Produce v12 on, the leader also adds the partitions to the transaction. If the coordinator is still
-    /// completing the previous transaction, the leader retries for up to `add.partitions.to.txn.retry.backoff.max.ms`:
-    /// a client retry would take longer and resend all records. Completion usually takes less than a millisecond, so
-    /// the backoff starts at 1 ms and doubles up to `add.partitions.to.txn.retry.backoff.ms`.
+    /// completing the previous transaction, the leader retries for up to `add.partitions.to.txn.retry.backoff.max.ms`.
+    /// This is faster than having the client resend all its records. The coordinator usually finishes in less than a
+    /// millisecond, so the backoff starts at 1 ms and doubles up to `add.partitions.to.txn.retry.backoff.ms`.
     ///
     /// # Errors
     /// INVALID_PRODUCER_ID_MAPPING if the records come from several producers.
@@ -93,7 +93,7 @@ impl Node {
 }
 
 /// Translates a transaction coordinator error for a producer. Older clients treat some retriable coordinator errors as
-/// fatal, so these become NOT_ENOUGH_REPLICAS, on which clients retry without a metadata refresh.
+/// fatal, so these become NOT_ENOUGH_REPLICAS. Clients retry that error without refreshing their metadata.
 fn produce_error(context: &Context, error: ErrorCode) -> ProduceError {
     let is_retriable = match error {
         ErrorCode::NetworkException

@@ -1,5 +1,5 @@
-//! Random metadata histories, applied image by image on one broker and with skipped images on another: the state of
-//! both is the same in the end.
+//! Applies random metadata changes to two brokers. One broker sees every image and the other skips some; both must end
+//! up in the same state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

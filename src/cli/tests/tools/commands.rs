@@ -35,7 +35,7 @@ async fn deleting_a_user_removes_both_scram_credentials() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn kafka_topics_reports_the_error_of_a_topic() {
+async fn kafka_topics_reports_an_invalid_topic_name() {
     let dir = tempfile::tempdir().unwrap();
     let running = super::start(dir.path(), &[]).await;
     let address = running.addresses()[0].to_string();
@@ -69,7 +69,7 @@ fn providers_and_the_jaas_file_apply_without_a_configuration_file() {
 }
 
 #[test]
-fn the_jaas_file_applies_to_listeners_from_a_provider() {
+fn the_jaas_file_applies_to_listeners_set_by_a_config_provider() {
     let dir = tempfile::tempdir().unwrap();
     let jaas = "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_a=\"1\"; };";
     std::fs::write(dir.path().join("jaas.conf"), jaas).unwrap();
@@ -129,7 +129,7 @@ async fn a_signal_stops_a_broker_that_waits_for_its_controller() {
     ];
     let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
     let process = command.arg("container").env_clear().envs(variables).stderr(Stdio::piped()).spawn().unwrap();
-    // The broker installs its signal handlers before it connects to the controller.
+    // Wait for the broker to connect before sending SIGTERM: by then it has installed its signal handlers.
     let has_connected = host::task::timeout(Duration::from_secs(60), controller.accept()).await.is_ok();
     drop(controller);
     kill_process(Pid::from_child(&process), Signal::TERM).unwrap();

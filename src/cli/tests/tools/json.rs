@@ -20,7 +20,7 @@ use super::start;
 /// require authentication.
 const LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\"";
 
-/// Commands that succeed, at least in part.
+/// Commands that print a result. Some of the results include errors for individual items, such as a missing topic.
 const SUCCEEDING: &str = "
 topic create orders payments --partitions 2
 topic create orders other --dry-run
@@ -79,7 +79,7 @@ txn terminate copier
 check-config {dir}/server.properties
 ";
 
-/// Commands that fail, with the code of the error.
+/// Commands that fail, each with its expected error code.
 const FAILING: &[(&str, &str)] = &[
     ("topic describe absent", "UNKNOWN_TOPIC_OR_PARTITION"),
     ("topic describe", "CONNECTION_FAILED"),

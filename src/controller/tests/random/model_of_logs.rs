@@ -22,8 +22,8 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// Applies one record. `up_to_date` are the replicas with all records: those in the ISR that the leader requests,
-    /// or the broker that registers after a clean shutdown.
+    /// Applies one metadata record. `up_to_date` lists the members of the proposed ISR, which have caught up with the
+    /// leader. For a broker registration, it lists the broker if its shutdown was clean.
     pub(super) fn apply(
         &mut self,
         before: &Image,
@@ -65,7 +65,7 @@ impl Model {
             let min = min.map_or(1, |it| it.parse().unwrap());
             for (index, it) in &topic.partitions {
                 if it.leader != NodeId::NONE && it.isr.len() >= it.replicas.len().min(min) {
-                    // The ISR is large enough to commit, so assume new committed records that only its members have.
+                    // The minimum ISR size is met. Assume that new records are committed, and only the ISR has them.
                     self.holders.insert((topic.id, *index), it.isr.iter().copied().collect());
                 }
             }

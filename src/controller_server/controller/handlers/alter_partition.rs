@@ -38,7 +38,7 @@ impl Handle<AlterPartitionRequest> for ControllerNode {
 }
 
 fn new_isr(topic_id: TopicId, partition: RequestedPartition) -> NewIsr {
-    // Chain both ISR lists, since each version sets only one. The list of v2 has no broker epochs, so use -1.
+    // Only one of the two ISR lists is set, depending on the request version. v2 sends no broker epochs, so use -1.
     let unknown = partition.new_isr.into_iter().map(|id| (NodeId(id.0), BrokerEpoch(-1)));
     let known = |state: BrokerState| (NodeId(state.broker_id.0), BrokerEpoch(state.broker_epoch));
     NewIsr {

@@ -56,8 +56,8 @@ fn to_acl(creation: AclCreation) -> Acl {
     }
 }
 
-/// Returns false if the ACL uses ANY or MATCH, which are valid only in filters. Apache Kafka then fails the whole
-/// request, without an error message.
+/// Returns false if the ACL uses ANY or MATCH, which are valid only in filters. As in Apache Kafka, one such ACL fails
+/// the whole request, without an error message.
 fn is_binding(acl: &Acl) -> bool {
     acl.resource_type != ResourceType::Any
         && !matches!(acl.pattern_type, PatternType::Any | PatternType::Match)

@@ -74,8 +74,8 @@ impl ControllerNode {
     /// Checks the client's ACLs. Returns the topics to pass to the controller, and errors for the rest. An error
     /// includes the topic's name only if the client may describe the topic, or sent the name itself.
     ///
-    /// Unknown topics are rejected here: the controller also sees topics whose creation is not committed yet, and would
-    /// delete them without an ACL check.
+    /// Topics that are missing from the committed metadata are rejected here. The controller's state machine also sees
+    /// uncommitted topics, so passing them on could delete a new topic without an ACL check.
     fn deletable_topics(&self, context: &Context, topics: Vec<TopicRef>) -> (Vec<TopicRef>, Vec<DeleteTopicResult>) {
         let rights = self.authorization(context);
         if rights.cluster_or_resource(AclOperation::Delete) {

@@ -15,9 +15,10 @@ use wire::{Chunk, Context, EncodedResponse, Handle, HandlerResponse, Header, Hea
 use crate::controller::ControllerNode;
 use crate::controller::apis::{APIS, dispatch, is_forwardable};
 
-/// Tagged field of the response: the offset of the last applied metadata record. The forwarding broker responds to its
-/// client only once its own metadata includes that record, so the client's next read from that broker sees the change.
-/// Only Ottla's controllers send the field, and only Ottla's brokers read it.
+/// The tag of an Envelope response field that holds the offset of the controller's last applied metadata record.
+///
+/// The forwarding broker waits until its own metadata includes that record before it responds, so the client's next
+/// read from that broker sees the change. Only Ottla's controllers send the field, and only Ottla's brokers read it.
 pub const APPLIED: i32 = 0x4f74;
 
 impl Handle<EnvelopeRequest> for ControllerNode {

@@ -97,7 +97,8 @@ impl ControllerNode {
                 return reject(ErrorCode::FencedLeaderEpoch);
             }
             // A new leader may not have applied all committed records yet, so an observer that already has them would
-            // appear to diverge. Park the fetch until the leader is active: an error would make the observer back off.
+            // appear to diverge. Park the fetch until this node has caught up and become the active controller.
+            // Returning an error instead would make the observer back off.
             if !now.active {
                 if host::task::timeout_at(deadline, status.changed()).await.is_ok_and(|changed| changed.is_ok()) {
                     continue;

@@ -135,7 +135,7 @@ impl Builder {
     }
 
     /// Returns the selected topics, sorted by partitions per subscriber (most first), number of subscribers (fewest
-    /// first), and id in Java's order.
+    /// first), and topic id (as Java's `Uuid.compareTo` orders them).
     fn in_order(&self, wanted: impl Fn(&Topic) -> bool) -> Vec<TopicId> {
         let mut topics: Vec<_> = self.topics.iter().filter(|(_, topic)| wanted(topic)).collect();
         topics.sort_by(|(id, topic), (other_id, other)| {

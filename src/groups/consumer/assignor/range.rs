@@ -1,7 +1,7 @@
 //! The `range` assignor: each subscriber gets one contiguous range of every topic (`RangeAssignor`).
 //!
 //! The member order is the same for every topic. If all members subscribe to the same topics and the partition counts
-//! are equal, a member gets the same partition numbers of each topic (co-partitioning, as joins require).
+//! are equal, a member gets the same partition numbers of each topic (co-partitioning, as stream joins require).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,7 @@
-//! Parses RE2/J's syntax (`com.google.re2j.Parser` with the `PERL` flags) into the regex engine's `Hir`.
+//! Parses RE2/J's syntax (`com.google.re2j.Parser` with the `PERL` flags) into a `regex_syntax` tree (`Hir`).
 //!
-//! The two engines may differ on line endings, greediness and captures. None of these affects which topic names match.
+//! RE2/J and the `regex` crate may differ on line endings, greediness and captures. None of these affects which topic
+//! names match.
 
 mod class;
 mod escape;
@@ -48,7 +49,7 @@ struct Parser<'a> {
     /// True if matching ignores case at the current position.
     fold: bool,
     level: Level,
-    /// The enclosing levels, with their `fold`.
+    /// The enclosing levels, each with the value of `fold` to restore when parsing returns to it.
     opened: Vec<(Level, bool)>,
     names: BTreeSet<&'a str>,
     /// False once a search for the `:]` that ends a POSIX class has failed, so that the search is not repeated.
@@ -107,7 +108,7 @@ impl<'a> Parser<'a> {
                 after_repeat = true;
                 continue;
             }
-            // Count a literal `{` as a repetition, so that a repetition operator after it is rejected, as in RE2/J.
+            // RE2/J rejects a repetition operator after a literal `{`, as in `{*`. Do the same.
             after_repeat = c == '{';
             match c {
                 '{' => self.literal(c)?,
@@ -174,7 +175,7 @@ impl<'a> Parser<'a> {
     fn folded(&self, mut class: ClassUnicode) -> ClassUnicode {
         if self.fold {
             // Folding visits every character of a range, so fold only the characters that can match a letter of a topic
-            // name: ASCII letters, the long s and the Kelvin sign.
+            // name: ASCII letters, the long s (which folds to `s`) and the Kelvin sign (which folds to `k`).
             let mut letters = class::of(&["AZ", "az", "\u{17f}\u{17f}", "\u{212a}\u{212a}"]);
             letters.intersect(&class);
             // Ignore the result: folding cannot fail, because the Unicode case tables are compiled in.

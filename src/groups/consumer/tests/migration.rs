@@ -483,7 +483,7 @@ fn with_migration_disabled_a_consumer_group_rejects_classic_members() {
 }
 
 #[test]
-fn without_downgrade_classic_members_stay_in_a_consumer_group() {
+fn classic_members_stay_in_a_consumer_group_if_downgrade_is_disabled() {
     let mut scenario = one_of_each("upgrade");
     scenario.consumer_heartbeats(1, "c leaves", beat("c", -1, None));
     scenario.heartbeats(2, "a", 3);

@@ -1,4 +1,4 @@
-//! Random members join, change their subscriptions, drop out and rejoin. The invariants hold after every step.
+//! Members randomly join, change subscriptions, drop out and rejoin. Invariants are checked after every step.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -42,8 +42,8 @@ impl Node {
         for (at, (journal, data)) in self.since.iter().enumerate() {
             match data {
                 Data::Truncate(len) if *journal < surviving => (shortest, longest, truncated) = (*len, *len, at + 1),
-                // The truncation is lost, so the file keeps its old pages. Later writes are visible only in the page
-                // that was partially truncated.
+                // The truncation is lost, so the file keeps its old pages. Later writes can survive only if the
+                // truncation fell in the middle of a page, and only within that page.
                 Data::Truncate(len) => {
                     (end, in_place) = (at, Some(*len / PAGE).filter(|_| len % PAGE > 0));
                     break;

@@ -78,7 +78,7 @@ fn raw_snappy_is_read() {
 }
 
 #[test]
-fn transaction_markers_equal_those_of_java() {
+fn transaction_markers_match_the_java_encoding() {
     let java = from_hex(
         "0000000000000005000000420000000202ce4cf28e0030000000000000018bcfe568000000018bcfe568000000000000000fa00003ffffffff000000012000000008000000010c00000000000700",
     );
@@ -90,7 +90,7 @@ fn transaction_markers_equal_those_of_java() {
 }
 
 #[test]
-fn a_batch_with_log_append_time_equals_that_of_java() {
+fn a_batch_with_log_append_time_matches_the_java_encoding() {
     let java = from_hex(
         "000000000000000000000041000000020210fa7e8f0008000000010000018bcfe568000000018bcfe58f0fffffffffffffffffffffffffffff000000020e000000010276000e00020201027700",
     );

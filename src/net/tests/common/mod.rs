@@ -1,4 +1,4 @@
-//! A service that does what its requests ask for, and a client for it.
+//! A test service and its client. The first byte of each request selects what the service does.
 
 #![allow(dead_code, missing_docs, reason = "each test file uses only part of this module")]
 
@@ -17,12 +17,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
 
-/// The first byte of a request selects what the service does. `ECHO` returns the request.
+/// Responds with the request.
 pub const ECHO: u8 = b'e';
 /// Responds when [`Tester::release`] is called with the request's second byte.
 pub const LATER: u8 = b'l';
 pub const NOTHING: u8 = b'n';
-/// As [`NOTHING`], but the request takes the service longer to handle than it takes the client to send.
+/// Sends no response, and burns CPU time so that the service falls behind the client.
 pub const WORK: u8 = b'w';
 pub const CLOSE: u8 = b'c';
 /// Responds with the request, and closes the connection.
@@ -35,7 +35,7 @@ pub const KIB: u8 = b'k';
 pub const FILE: u8 = b'f';
 /// Responds, but keeps the request's frame in `Tester::held`.
 pub const HOLD: u8 = b'h';
-/// Responds, and mutes the connection for as many tenths of a second as the second byte says.
+/// Responds, and mutes the connection. The second byte is the throttle time in tenths of a second.
 pub const THROTTLE: u8 = b't';
 pub const PANIC: u8 = b'p';
 /// Panics in the future of a deferred response (`RequestOutcome::Later`).

@@ -2,8 +2,8 @@
 //! is a sequence of chunks.
 //!
 //! A chunk starts with its length and checksum. It holds the entries of one append, and is synced before the next chunk
-//! is written, so a crash can only tear the last chunk of the last file. Truncation appends a chunk, too; nothing is
-//! overwritten. The directory is synced before the first chunk is written to a new file.
+//! is written, so a crash can only tear the last chunk of the last file. Nothing is overwritten: a truncation is
+//! recorded by appending a chunk. The directory is synced before the first chunk is written to a new file.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -64,7 +64,7 @@ impl FileOrder {
 }
 
 impl Files {
-    /// Opens the files of a directory, and returns their entries without the truncated ones.
+    /// Opens the files of a directory, and returns the entries that have not been truncated.
     pub(super) fn open(dir: &Path, roll: u64) -> io::Result<(Self, BTreeMap<u64, Entry>)> {
         let mut all = VecDeque::new();
         let mut found: BTreeMap<u64, Entry> = BTreeMap::new();
@@ -116,7 +116,7 @@ impl Files {
         self.write(0, out)
     }
 
-    /// Deletes the files that contain no entry after `index`. The last file stays, as it is open.
+    /// Deletes the files that contain no entry after `index`. The active file is never deleted.
     pub(super) fn purge_upto(&mut self, index: u64) -> io::Result<()> {
         while self.all.len() > 1
             && let Some(file) = self.all.pop_front_if(|file| file.last <= index)
@@ -253,7 +253,7 @@ fn parse(body: &[u8]) -> Result<Chunk, Malformed> {
 
 fn damaged(path: &Path, at: usize) -> io::Error {
     let reason = format!(
-        "{}: damaged at byte {at}, before its end. This voter's entries are lost: remove {METADATA} to fetch \
+        "{}: damaged at byte {at} (not a torn write). This voter's Raft entries are lost: remove {METADATA} to fetch \
          everything from the other voters again",
         path.display(),
         METADATA = crate::format::METADATA_DIR,

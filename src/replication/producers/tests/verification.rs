@@ -71,7 +71,7 @@ fn a_fenced_producer_cannot_start_a_verification() {
     let mut log = Producers::default();
     log.append(&marker(3, false, 0), Offset(0));
     assert_eq!(verify(&mut log, 2, 0, 7), Err(ErrorCode::InvalidProducerEpoch));
-    assert_eq!(append(&mut log, &in_transaction(2, 0, 1), TransactionCheck::Ongoing), FENCED, "fencing should prevail");
+    assert_eq!(append(&mut log, &in_transaction(2, 0, 1), TransactionCheck::Ongoing), FENCED, "epoch 2 is now stale");
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_late_marker_does_not_end_the_next_transaction() {
     let ends = |log: &mut Producers, epoch, check| append(log, &marker(epoch, true, 0), check).map(|_| ());
     let fenced = Err(ErrorCode::InvalidProducerEpoch);
     append(&mut log, &in_transaction(0, 0, 1), TransactionCheck::EpochOnly).unwrap();
-    assert_eq!(ends(&mut log, 0, TransactionCheck::BumpedEpoch), fenced, "a marker should need a bumped epoch");
+    assert_eq!(ends(&mut log, 0, TransactionCheck::BumpedEpoch), fenced, "an unbumped epoch should be rejected");
     assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()));
     assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()), "a retried marker should be accepted");
     append(&mut log, &in_transaction(1, 0, 1), TransactionCheck::EpochOnly).unwrap();
@@ -89,7 +89,7 @@ fn a_late_marker_does_not_end_the_next_transaction() {
 }
 
 #[test]
-fn verifications_expire_and_are_limited() {
+fn verifications_expire_and_their_number_is_limited() {
     let mut log = Producers::default();
     for id in 0..10_100 {
         let producer = ProducerIdAndEpoch { id: ProducerId(id), epoch: ProducerEpoch(0) };

@@ -24,8 +24,8 @@ pub(super) struct OffsetMap {
 
 impl OffsetMap {
     /// Returns an empty table of at most `memory` bytes that can be filled up to `load_factor`. `keys` is an upper
-    /// bound on the number of keys; no more memory is allocated than that many keys need. The table has room for at
-    /// least one key, so that every compaction makes progress.
+    /// bound on the number of keys; a low bound results in a smaller table. The table has room for at least one key, so
+    /// that every compaction makes progress.
     pub(super) fn new(memory: u64, load_factor: f64, keys: u64, secret: [u8; 16]) -> Self {
         let load_factor = if load_factor > 0.0 { load_factor.min(1.0) } else { 1.0 };
         let slots = (memory / ENTRY).max(1);
@@ -35,7 +35,7 @@ impl OffsetMap {
         Self { secret, slots, entries: 0, max_entries, latest: Offset::NONE }
     }
 
-    /// Stores the offset of `key`. Returns false, without a change, if the table is full.
+    /// Stores the offset of `key`. If the table is full, changes nothing and returns false.
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
         if self.entries >= self.max_entries {
             return false;

@@ -97,8 +97,8 @@ impl Output {
         Ok(())
     }
 
-    /// Syncs all segments and returns them. Sets their modification time to `modified`, which is that of the last
-    /// segment that they replace.
+    /// Syncs all segments and returns them. They inherit `modified`, the modification time of the last segment being
+    /// replaced.
     pub(super) fn finish(&mut self, modified: Timestamp) -> io::Result<Vec<Arc<Segment>>> {
         self.write()?;
         let all: Vec<_> = self.full.iter().chain([&self.current]).cloned().collect();

@@ -54,8 +54,8 @@ impl CleanableRange {
 }
 
 impl LogState {
-    /// Returns the range that can be compacted. `newest` returns the largest timestamp of a segment, `first` the
-    /// timestamp of its first batch; both are called only if needed.
+    /// Returns the range that can be compacted. Given a segment's position in `segments`, `newest` returns its largest
+    /// timestamp and `first` returns the timestamp of its first batch. Both are called only if needed.
     pub(super) fn cleanable_range(
         &self,
         newest: impl Fn(usize) -> io::Result<Timestamp>,

@@ -37,7 +37,7 @@ pub(super) struct BatchRetention {
     pub(super) keep_empty: bool,
     /// The batch is a marker whose transaction has no records left. It is removed at its delete horizon.
     pub(super) is_obsolete_marker: bool,
-    /// If the batch is an abort marker that is still needed, its `.txnindex` entry, which must be kept too.
+    /// The `.txnindex` entry to keep with the batch. Set only for an abort marker that is still needed.
     pub(super) aborted: Option<AbortedTxn>,
 }
 
@@ -69,7 +69,7 @@ impl RecordFilter<'_> {
     fn is_last_of_producer(&self, batch: &Batch<'_>) -> bool {
         match self.producers.get(&batch.producer_id()).filter(|_| batch.producer_id().is_some()) {
             Some(LastRecord { data: Some(offset), .. }) => batch.last_offset() == *offset,
-            // The producer has only markers left: retain those of its latest epoch, which fences older epochs.
+            // The producer has only markers left: retain those of its latest epoch, so that older epochs stay fenced.
             Some(LastRecord { data: None, epoch }) => batch.is_control() && batch.producer_epoch() == *epoch,
             None => false,
         }

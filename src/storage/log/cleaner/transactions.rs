@@ -14,7 +14,7 @@ const LARGEST: usize = 1 << 20;
 /// The transactions of a log, from its first batch on. Every batch must be added, in log order.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
-    /// Producers for which a batch of a committed transaction has been read, but not yet its marker.
+    /// Producers with a partly read committed transaction: the cleaner has seen data, but not yet the commit marker.
     committed: BTreeSet<ProducerId>,
     aborted: BTreeMap<ProducerId, Aborted>,
     /// Aborted transactions that start after the current position, by first offset.

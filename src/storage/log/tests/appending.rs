@@ -7,7 +7,7 @@ use super::kit::*;
 use crate::log::{AppendError, Log, LogConfig, OpenOptions};
 
 #[test]
-fn a_new_log_has_the_files_that_kafka_makes() {
+fn a_new_log_has_the_same_files_as_in_kafka() {
     let dir = tempfile::tempdir().unwrap();
     let id = host::random::uuid();
     let options = || OpenOptions { topic_id: Some(id), ..OpenOptions::new(dir.path(), LogConfig::default()) };

@@ -86,7 +86,7 @@ fn a_compacted_log_survives_any_shutdown() {
 }
 
 #[test]
-fn a_small_offset_map_takes_several_compactions() {
+fn several_compactions_are_needed_if_the_offset_map_is_small() {
     let dir = tempfile::tempdir().unwrap();
     let log = fresh(&dir);
     fill(&log, 100);
@@ -105,7 +105,7 @@ fn a_small_offset_map_takes_several_compactions() {
 }
 
 #[test]
-fn a_range_from_before_a_truncation_is_not_compacted() {
+fn a_range_computed_before_a_truncation_is_not_compacted() {
     let dir = tempfile::tempdir().unwrap();
     let log = fresh(&dir);
     fill(&log, 60);
@@ -151,7 +151,7 @@ fn tombstones_are_removed_after_delete_retention_ms() {
     assert_eq!(another_round(1000), "1:b=1 3:c=1 5:d=1");
 }
 
-/// The log by offset: 0 a=1 (aborted), 1 abort, 2 b=1 (committed), 3 commit, 4 b=2
+/// Offsets 0 to 4 initially hold: a=1, its abort marker, b=1, its commit marker, and a non-transactional b=2.
 #[test]
 fn markers_are_removed_after_their_transactions() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Crashes at every step of a compaction: the log recovers from each state of the files, without loss.
+//! Simulates a crash at every step of a compaction, and checks that the log recovers without losing records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -132,7 +132,7 @@ fn obstructed(name: &str, shape: &(LogConfig, Option<u64>)) -> bool {
     let result = finish(begin_as(&log, shape));
     let removed = host::fs::remove_dir_all(dir.path().join(name));
     match result {
-        // Do not check `removed`: the compaction may have mistaken the directory for an index, and renamed it.
+        // `removed` may be an error here, if the compaction mistook the directory for an index file and renamed it.
         Ok(_) => return false,
         Err(error) => assert!(matches!(error, CleanError::Storage(StorageError::Io(_))), "{name}: {error:?}"),
     }

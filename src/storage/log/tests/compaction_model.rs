@@ -33,7 +33,7 @@ enum Step {
     DeleteFiles,
     Close,
     Crash,
-    /// Reads from this far after the log start offset, with this fetch size.
+    /// Reads the log. The fields are the fetch offset (relative to the log start offset) and the fetch size.
     Read(i64, usize),
 }
 
@@ -190,7 +190,7 @@ impl World {
         self.cleaning = Some(cleaning);
     }
 
-    /// Checks that a read_committed reader finds only written records, including the last record of each key.
+    /// Checks that a read_committed reader finds the last record of each key, and only records that were written.
     fn read(&self, from: i64, max: usize) {
         let (start, end) = (self.log.start_offset().0, self.log.end_offset());
         let from = (start + from).min(end.0);

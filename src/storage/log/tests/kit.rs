@@ -10,7 +10,7 @@ use crate::log::{Log, LogAppendInfo, LogConfig, OpenOptions};
 pub(super) const NOW: Timestamp = Timestamp(1_700_000_000_000);
 pub(super) const EPOCH: LeaderEpoch = LeaderEpoch(0);
 
-/// Returns a configuration with small segments and many index entries, so that a few records cover every case.
+/// Returns a configuration with small segments and many index entries, so that tests need only a few records.
 pub(super) fn small() -> LogConfig {
     LogConfig { segment_bytes: 2000, index_interval_bytes: 150, ..LogConfig::default() }
 }
@@ -87,7 +87,7 @@ pub(super) fn records(log: &Log, mut from: Offset, max: usize) -> Vec<(i64, Stri
     }
 }
 
-/// The file names in a directory, with shortened offsets.
+/// The file names in a directory, with base offsets shortened to four digits.
 pub(super) fn names(dir: &tempfile::TempDir) -> Vec<String> {
     let entries = host::fs::list_dir(dir.path()).unwrap();
     entries.into_iter().map(|entry| entry.name.trim_start_matches("0000000000000000").to_owned()).collect()

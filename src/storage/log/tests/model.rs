@@ -25,9 +25,9 @@ enum Step {
     Close,
     /// A crash that leaves this many garbage bytes at the end.
     Crash(usize),
-    /// Reads from this far after the log start offset, with this fetch size.
+    /// Reads the log. The fields are the fetch offset (relative to the log start offset) and the fetch size.
     Read(i64, usize),
-    /// Like `Read`, with an upper bound this far below the log end offset.
+    /// Like `Read`, but stops before the log end offset. The middle field is the number of offsets left unread.
     ReadUpTo(i64, i64, usize),
 }
 

@@ -35,8 +35,8 @@ impl Dice {
     }
 }
 
-/// Creates a temporary directory, in memory if possible: real syncs cost nothing there, and `Disk` simulates their
-/// effect.
+/// Creates a temporary directory, in memory if possible, to make syncs fast. `Disk` simulates the loss of unsynced
+/// data, so no real disk is needed.
 fn directory() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
@@ -51,15 +51,16 @@ struct World {
     disk: Arc<Disk>,
     logs: Option<LogManager>,
     now: Timestamp,
-    /// The number that selected the last operation in `step`, and a random bit. If that operation was a truncation and
-    /// the bit is 0, the next one writes to the same log.
+    /// The previous operation, as numbered in `step`, and a random bit. After a truncation, a 0 bit forces the next
+    /// operation to be a write to the same log.
     last: Option<(u64, u64)>,
     name: &'static str,
     /// The topics in the simulated cluster metadata. A topic is added or removed here before its log is created
     /// or deleted.
     topics: BTreeMap<TopicPartition, (TopicId, ExpectedLog)>,
-    /// The number of log directories, and the assigned directory of each moved log.
+    /// The number of log directories.
     dirs: u64,
+    /// The assigned directory of each moved log.
     assigned: BTreeMap<TopicPartition, DirectoryId>,
     /// All steps so far, printed when a check fails.
     history: Vec<String>,
@@ -98,8 +99,8 @@ impl World {
     fn start(&mut self) {
         let config = LogManagerConfig {
             recovery_threads_per_dir: std::num::NonZeroUsize::MIN,
-            // Use one recovery thread per directory to keep histories reproducible. Two directories still mean two
-            // threads, so the same seed may then give different histories.
+            // Use one recovery thread per directory to keep histories reproducible. A history with two directories
+            // still uses two threads, so it may vary between runs.
             ..LogManagerConfig::new(
                 NodeId(1),
                 (0..self.dirs).map(|dir| self.root.path().join(dir.to_string())).collect(),

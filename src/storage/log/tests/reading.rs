@@ -55,7 +55,7 @@ fn no_record_is_skipped_at_the_end_of_a_segment() {
 }
 
 #[test]
-fn setting_the_high_watermark_neither_lowers_it_nor_exceeds_the_log_end_offset() {
+fn the_high_watermark_cannot_be_set_lower_or_beyond_the_log_end_offset() {
     let dir = tempfile::tempdir().unwrap();
     let log = unclean(&dir, small());
     append(&log, &["a", "b", "c"]);

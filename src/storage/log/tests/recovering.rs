@@ -146,7 +146,7 @@ fn missing_and_corrupt_indexes_are_rebuilt() {
             assert_eq!(content(&dir), good, "{number} {path:?}");
         }
     }
-    // After a clean shutdown, only the last index entries are checked, so corrupt each index by padding it with zeros.
+    // After a clean shutdown, only the end of each index is checked. Corrupt that part by appending zeros.
     for path in indexes() {
         File::open_rw(&path).unwrap().set_len(10 << 20).unwrap();
         assert_eq!(records(&clean(&dir, small()), Offset(0), 1000), all);
@@ -155,7 +155,7 @@ fn missing_and_corrupt_indexes_are_rebuilt() {
 }
 
 #[test]
-fn a_wrong_clean_shutdown_marker_is_detected() {
+fn trailing_garbage_is_truncated_even_after_a_clean_shutdown() {
     let dir = tempfile::tempdir().unwrap();
     filled(&dir).close().unwrap();
     let (path, len) = last_log(&dir);
@@ -250,7 +250,7 @@ fn a_flush_advances_the_recovery_point() {
 }
 
 #[test]
-fn the_recovery_point_waits_for_concurrent_flushes() {
+fn the_recovery_point_does_not_advance_while_an_earlier_flush_is_running() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
     std::thread::scope(|scope| {

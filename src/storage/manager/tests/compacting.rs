@@ -96,7 +96,7 @@ fn concurrent_writes_of_a_checkpoint_are_serialized() {
 }
 
 #[test]
-fn a_log_below_the_dirty_ratio_is_not_compacted() {
+fn a_log_below_the_minimum_dirty_ratio_is_not_compacted() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 1);
     let log = filled(&logs, "t", 4, compacted(false));

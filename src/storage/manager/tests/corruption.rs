@@ -38,7 +38,7 @@ fn checked(bytes: &Bytes, origin: AppendOrigin) -> Validated {
     validate(bytes, &Rules { origin, ..Rules::default() }, now()).unwrap()
 }
 
-/// Appends a batch with one record. Every third batch is transactional, and every ninth is a transaction marker.
+/// Appends a batch with one record. Every third batch is transactional: two with data, then a transaction marker.
 fn write(log: &Log, n: i64) -> Result<(), crate::log::AppendError> {
     let (id, epoch) = (ProducerId(n % 3), LeaderEpoch((n / 20) as i32));
     let validated = if n % 9 == 8 {
@@ -131,8 +131,7 @@ impl Node {
     /// Flips a random bit in a file of the first partition; returns the file name and the position.
     fn flip(&self, dice: &mut Dice) -> String {
         let files = host::fs::list_dir(self.root.path().join("0/t-0")).unwrap();
-        // Restrict half of the flips to `.log` files. They are a minority of the files, so they would otherwise rarely
-        // be hit.
+        // Half of the time, choose among the `.log` files only, because the other files outnumber them.
         let end = if dice.below(2) == 0 { ".log" } else { "" };
         let files: Vec<_> = files.into_iter().filter(|file| file.len > 0 && file.name.ends_with(end)).collect();
         let file = &files[dice.below(files.len() as u64) as usize];
@@ -358,7 +357,7 @@ fn a_log_that_cannot_be_opened_is_offline_and_not_changed() {
     logs.shutdown(BrokerEpoch(1));
     host::fs::write_atomically(dir.join("partition.metadata"), b"").unwrap();
     let logs = open(root.path(), 1);
-    assert!(logs.delete(&at("t", 0)).unwrap(), "an unopened log should be deletable");
+    assert!(logs.delete(&at("t", 0)).unwrap(), "a log that failed to open should be deletable");
     assert_eq!(partitions(&root.path().join("0")), ["t-0.*-delete", "t-1"]);
     assert!(make(&logs, &at("t", 0)).0.end_offset() == Offset(0));
 }
@@ -404,7 +403,7 @@ fn a_corrupt_log_that_cannot_be_flushed_makes_the_shutdown_unclean() {
 }
 
 #[test]
-fn an_unopened_log_keeps_its_checkpoints_and_its_need_for_recovery() {
+fn a_log_that_fails_to_open_keeps_its_checkpoints_and_clean_shutdown_status() {
     for was_clean in [true, false] {
         let root = tempfile::tempdir().unwrap();
         let (logs, dir) = (open(root.path(), 1), root.path().join("0"));

@@ -122,11 +122,11 @@ fn a_deleted_log_does_not_change_the_checkpoints_of_a_recreated_topic() {
     let (new, _) = make(&logs, &at);
     let all = || checkpoints::ALL.map(|name| on_disk(root.path(), name, &at));
     old.roll(now()).unwrap();
-    assert_eq!(all(), [None; 4], "the first roll should write no recovery point");
+    assert_eq!(all(), [None; 4], "rolling the deleted log should write no recovery point");
 
     (0..3).for_each(|_| append(&new));
     logs.tick(now().plus_ms(31_000));
     let before = all();
     old.truncate_to(Offset(1), now()).unwrap();
-    assert_eq!(all(), before, "a truncation should lower no checkpoint");
+    assert_eq!(all(), before, "truncating the deleted log should not lower any checkpoint");
 }

@@ -168,7 +168,7 @@ fn a_future_log_without_a_current_one_waits_while_a_directory_is_offline() {
 }
 
 #[test]
-fn of_two_current_logs_the_one_in_the_assigned_directory_is_kept() {
+fn if_a_partition_has_two_current_logs_the_one_in_the_assigned_directory_is_kept() {
     // Reproduce the state after Apache Kafka is killed while swapping the two logs: it has renamed the future log, but
     // not yet the current one.
     let log_move = LogMove::begin();
@@ -278,7 +278,7 @@ fn a_moving_log_is_not_compacted_and_keeps_its_cleaner_checkpoint() {
 }
 
 #[test]
-fn a_recreated_topic_ignores_the_moves_of_the_deleted_one() {
+fn a_recreated_topic_does_not_inherit_a_future_log_or_a_preferred_directory() {
     let log_move = LogMove::begin();
     let LogMove { logs, at, .. } = &log_move;
     logs.failed(at, &StorageError::Failed("pulled out".into()));

@@ -16,7 +16,7 @@ pub struct Problem {
     pub advice: String,
 }
 
-/// Returns a problem of `subject`.
+/// Creates a problem that affects `subject`.
 pub fn problem(subject: impl Into<String>, message: impl Into<String>, advice: impl Into<String>) -> Problem {
     Problem { subject: subject.into(), message: message.into(), advice: advice.into() }
 }

@@ -62,7 +62,7 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, brokers: usize
     problems
 }
 
-/// Returns the distinct broker ids that `of` selects from these partitions, separated by commas.
+/// Returns a comma-separated list of distinct broker ids. The closure `of` supplies the ids for each partition.
 fn brokers_of(partitions: &[&PartitionState], of: impl Fn(&PartitionState) -> Vec<i32>) -> String {
     let mut ids: Vec<i32> = partitions.iter().flat_map(|partition| of(partition)).collect();
     ids.sort_unstable();

@@ -1,4 +1,4 @@
-//! Hanging transactions: open on a partition, although no coordinator will end them (KIP-664).
+//! Finds hanging transactions: those that are still open on a partition but that no coordinator will end (KIP-664).
 
 use model::TopicPartition;
 

@@ -32,8 +32,7 @@ pub struct Member {
 struct Request(Action, oneshot::Sender<Result<(), ToolError>>);
 
 enum Action {
-    /// Commits offsets, unless the member was removed from the group after it consumed the records. The `u32` counts
-    /// how often the member had been removed when it consumed them ([`Assignment::term`]).
+    /// Commits offsets. The fields are the arguments of [`Member::commit`].
     Commit(u32, BTreeMap<TopicPartition, i64>),
     Own(Assignment),
     Leave,
@@ -66,9 +65,10 @@ impl Member {
         }
     }
 
-    /// Commits the offsets of consumed records. `term` counts how often the member had been removed from the group when
-    /// it consumed them. Does nothing if it has been removed since then: the partitions' next owner reads the records
-    /// again.
+    /// Commits the offsets of consumed records. Does nothing if the member has been fenced since it consumed them; the
+    /// partitions' next owner then reads them again.
+    ///
+    /// `term` is the member's fencing count ([`Assignment::term`]) at the time it consumed the records.
     ///
     /// # Errors
     /// The offsets cannot be committed.
@@ -191,7 +191,8 @@ impl Task {
     ) -> Result<ConsumerGroupHeartbeatResponse, ToolError> {
         let group = self.membership.group();
         let code = |response: &ConsumerGroupHeartbeatResponse| response.error_code;
-        // Return connection errors at once: a response may have been lost, so the next heartbeat must be a full one.
+        // Do not resend this request after a connection error (hence the zero timeout). A response may have been lost,
+        // so the caller must build a new heartbeat that carries all fields.
         let response =
             self.cluster.call_coordinator_within(Duration::ZERO, CoordinatorType::Group, group, request, code).await;
         let checked = response.and_then(|response| {

@@ -22,8 +22,8 @@ const LEAVE: i32 = -1;
 /// The partitions that a member may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Assignment {
-    /// The number of times that the coordinator has removed the member. It identifies stale assignments: a removed
-    /// member loses its partitions and cannot commit offsets for them.
+    /// The number of times the member has been fenced (removed from the group by the coordinator). An assignment with
+    /// an older count is stale: the member has lost those partitions and cannot commit offsets for them.
     pub term: u32,
     pub partitions: BTreeSet<TopicPartition>,
 }
@@ -87,8 +87,8 @@ impl Membership {
         self.ids = ids;
     }
 
-    /// Returns the next heartbeat. It always includes the owned partitions, so that the coordinator accepts the
-    /// previous member epoch if a response was lost.
+    /// Returns the next heartbeat, which always lists the owned partitions. After a lost response, the member may still
+    /// send its previous epoch, and the coordinator accepts that epoch only together with this list.
     pub fn heartbeat(&self) -> ConsumerGroupHeartbeatRequest {
         let topic = |(name, partitions): (TopicName, Vec<i32>)| {
             let id = self.ids.get(&name).copied().unwrap_or_default();

@@ -13,7 +13,7 @@ use crate::error::ToolError;
 use crate::leaders::{self, EARLIEST, LATEST};
 use crate::time::{parse_datetime, parse_duration};
 
-/// The new offsets; the options are those of `kafka-consumer-groups`.
+/// The options that choose the new offsets, modelled on `kafka-consumer-groups --reset-offsets`.
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 pub struct Target {
@@ -35,7 +35,7 @@ pub struct Target {
     /// Moves to the first record at or after this time, such as 2026-01-31T12:00:00; UTC unless it has a zone offset.
     #[arg(long, value_name = "TIME", value_parser = parse_datetime)]
     to_datetime: Option<i64>,
-    /// Moves to the first record that is at most this old, such as 2h30m.
+    /// Moves to the first record that is no older than this duration, such as 2h30m.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     by_duration: Option<i64>,
     /// Moves to the offsets in a file with lines of TOPIC,PARTITION,OFFSET.
@@ -47,12 +47,11 @@ pub struct Target {
 }
 
 impl Target {
-    /// Returns the new offsets, clamped to each partition's offset range. `selected` contains the partitions to move;
-    /// `None` selects all partitions of `--from-file` or `--from-group`. Without either option, `None` selects all
-    /// partitions in `committed`.
+    /// Returns the new offsets, clamped to each partition's offset range. `selected` contains the partitions to reset.
+    /// If it is `None`, the partitions come from `--from-file` or `--from-group` if given, or else from `committed`.
     ///
     /// # Errors
-    /// A partition has no leader, or no committed offset that could be shifted or kept.
+    /// A partition has no leader, or the chosen option needs a committed offset and the partition has none.
     pub async fn offsets(
         &self,
         cluster: &mut Cluster,

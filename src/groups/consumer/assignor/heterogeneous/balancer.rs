@@ -1,10 +1,11 @@
 //! Selects the members that give and receive partitions when the subscribers of one topic are balanced
 //! (`MemberAssignmentBalancer`).
 //!
-//! Subscribers are sorted by load, which is their number of assigned partitions. One range of this list grows from the
-//! least loaded end: each of its members receives one partition in turn, then the range's level (the load of its
-//! members) rises by one. A second range grows from the most loaded end in the same way, downwards. When the levels
-//! differ by at most one, the balance cannot improve.
+//! Subscribers are sorted by load, which is their number of assigned partitions. The least loaded members form a range
+//! of this list, and their common load is the range's level. Each of them receives one partition in turn. The level
+//! then rises by one, and the range grows to include the members that already have that load. The most loaded members
+//! form a second range, whose level falls as they give up partitions. When the two levels differ by at most one, the
+//! balance cannot improve.
 
 /// The subscribers of one topic, sorted by load, with the ranges of the least and the most loaded ones.
 pub(super) struct Balancer {

@@ -28,7 +28,7 @@ pub(super) struct ExpectedLog {
     former: Vec<Vec<Record>>,
     /// The offset up to which records are synced: before the current step, and now.
     synced: (i64, i64),
-    /// The highest valid log start offset.
+    /// The highest log start offset that the log may have after a power cut.
     start: i64,
     sequence: i32,
     /// The log end offset at shutdown, if the last step was a clean shutdown.
@@ -90,8 +90,8 @@ impl ExpectedLog {
         // Truncate nothing if the chosen batch starts below the log start offset.
         let to = if base < log.start_offset() { log.end_offset() } else { base };
         self.former.push(self.records.clone());
-        // Also save the log's actual, possibly compacted content: a partial truncation can remove a key's newest
-        // record, and the older records of that key may be gone already.
+        // Also save the records that the log actually contains. A key can vanish entirely if compaction has removed its
+        // older records and an interrupted truncation removes the newest.
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
         self.synced.1 = self.synced.1.min(to.0);
@@ -167,8 +167,8 @@ impl ExpectedLog {
         if is_clean && let Some(closed) = self.closed {
             assert!(end >= closed, "the log ends at {end} after a clean shutdown at {closed}");
         }
-        // Skip records below `self.start`. They can reappear without their leader epochs, which are removed before the
-        // new log start offset is checkpointed.
+        // Skip records below `self.start`. They reappear if the power is cut before the new log start offset is
+        // checkpointed, but their leader epochs may already be gone.
         for record in found.iter().filter(|record| record.offset >= self.start) {
             assert_eq!(log.epoch_at(Offset(record.offset)), Some(LeaderEpoch(record.epoch)), "at {}", record.offset);
             let time = log.offset_for_timestamp(Timestamp(record.timestamp)).unwrap();
