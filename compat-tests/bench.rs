@@ -57,7 +57,7 @@ pub fn bench(args: &[String]) -> Result<bool> {
     let rows: Vec<Row> = Row::ALL
         .iter()
         .copied()
-        .filter(|row| wanted.is_empty() || wanted.iter().any(|start| row.name().starts_with(start)))
+        .filter(|row| wanted.is_empty() || wanted.iter().any(|prefix| row.name().starts_with(prefix)))
         .collect();
     if rows.is_empty() {
         bail!("--only {wanted:?} matches no row; the rows are {:?}", Row::ALL.map(Row::name));
@@ -81,7 +81,7 @@ pub fn bench(args: &[String]) -> Result<bool> {
         .with_context(|| format!("cannot write {}", json.display()))?;
     let missed = sheet.missed();
     if !options.has("assert") {
-        show(&format!("{} aims missed; figures in {}", missed.len(), json.display()));
+        show(&format!("{} aims missed; the results are in {}", missed.len(), json.display()));
         return Ok(true);
     }
     for aim in &missed {

@@ -18,7 +18,7 @@ use nodes::{Node, Nodes};
 use view::View;
 
 const TOPIC: &str = "demo";
-/// Time limit for every step.
+/// Time limit for each step.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts the cluster, kills a node under load and restarts it. Returns true if no record was lost and all replicas
@@ -86,10 +86,10 @@ fn run(nodes: &Nodes, victim: Victim, load_time: Duration) -> Result<()> {
     // Wait for a first acknowledgement: the followers of a new partition may need a moment to find the leader.
     load.resumed(Duration::ZERO)?;
     pause::until(Stopwatch::start(), load_time);
-    let before = load.acknowledged()?;
+    let acked = load.acknowledged()?;
     let (median, p99) = load.latencies()?;
     say(&format!(
-        "one producer, acks=all, one record at a time: {before} records in {} s, latency p50 {median} us, p99 {p99} us",
+        "one producer, acks=all, one record at a time: {acked} records in {} s, latency p50 {median} us, p99 {p99} us",
         load_time.as_secs()
     ));
 
@@ -104,7 +104,7 @@ fn run(nodes: &Nodes, victim: Victim, load_time: Duration) -> Result<()> {
     };
     let victim: &Node = nodes.get(victim)?;
     say(&format!("node {} gets SIGKILL", victim.id()));
-    let killed = load.now();
+    let killed_at = load.now();
     let running = nodes.count() - 1;
     victim.kill();
     let has_majority = running > nodes.count() / 2;
@@ -112,8 +112,8 @@ fn run(nodes: &Nodes, victim: Victim, load_time: Duration) -> Result<()> {
         let state = load.view().wait(TOPIC, |state| {
             state.leader != victim.id() && state.leader >= 0 && !state.isr.contains(&victim.id())
         })?;
-        let out = load.now().saturating_sub(killed);
-        let resumed = load.resumed(killed)?;
+        let failover_time = load.now().saturating_sub(killed_at);
+        let resumed = load.resumed(killed_at)?;
         say(&format!(
             "  records are acknowledged again {} ms after the kill; the longest wait was {} ms",
             resumed.after.as_millis(),
@@ -123,17 +123,17 @@ fn run(nodes: &Nodes, victim: Victim, load_time: Duration) -> Result<()> {
             "  node {} leads, the ISR is {}, {} ms after the kill; node {} is the active controller",
             state.leader,
             list(&state.isr),
-            out.as_millis(),
+            failover_time.as_millis(),
             load.view().controller()?
         ));
         pause::until(Stopwatch::start(), load_time);
     }
 
-    let again = Stopwatch::start();
+    let since_restart = Stopwatch::start();
     victim.start()?;
     say(&format!("node {} restarts", victim.id()));
     let state = load.view().wait(TOPIC, |state| state.isr.len() == nodes.count())?;
-    say(&format!("  in sync again after {} ms: {}", again.elapsed().as_millis(), list(&state.isr)));
+    say(&format!("  in sync again after {} ms: {}", since_restart.elapsed().as_millis(), list(&state.isr)));
     pause::until(Stopwatch::start(), Duration::from_secs(1));
     let totals = load.finish()?;
     say(&format!(

@@ -110,12 +110,12 @@ pub fn compat(args: &[String]) -> Result<bool> {
             .collect();
         report.run(&checks, threads);
     }
-    let green = report.conclude();
+    let all_passed = report.conclude();
     if options.page && harness.judges_ottla() {
         clients::write_page(&page::today())?;
     }
-    if !green {
+    if !all_passed {
         harness.keep();
     }
-    Ok(green)
+    Ok(all_passed)
 }

@@ -28,14 +28,14 @@ use crate::raw::{Connection, admin};
 use crate::rng::Rng;
 use load::Load;
 
-/// Two producers write to each partition, so that their batches interleave.
+/// The total number of producers: two per partition, so that their batches interleave.
 const PRODUCERS: usize = 4;
 const PARTITIONS: i32 = 2;
 const TOPIC: &str = "raw";
 /// Small segments, so that the log rolls often.
 const SEGMENT: &str = "1048576";
 
-/// Runs rounds of load, SIGKILL, restart and verification. Returns true if all passed.
+/// Runs rounds of load, SIGKILL, restart and verification. Returns false if the test failed.
 ///
 /// `--rounds N` sets the number of rounds (default 50), and `--seed N` the random seed. After the rounds, the recovery
 /// of a large log is timed; `--gib N` sets the log's size (default 1). `--quick` runs 6 rounds and skips the large log.
@@ -43,13 +43,13 @@ const SEGMENT: &str = "1048576";
 /// scratch directory even if the test passes.
 ///
 /// `--compaction` kills the broker during compactions instead, and verifies the last value of each key. `--moves`
-/// keeps moving replicas between two log directories during the rounds.
+/// continually moves replicas between two log directories during the rounds.
 ///
 /// `--cluster` injects failures into a cluster of three nodes (6 rounds).
 /// `--act kill|term|pause|torn|two|cut|full|power|blackout` selects one kind of failure. `--session` sets the broker
 /// session timeout in milliseconds.
 ///
-/// `--cluster --transactions` adds transactional producers and verifies their history (`--quick`: 3 rounds).
+/// `--cluster --transactions` adds transactional producers and verifies their history (12 rounds, or 3 with `--quick`).
 ///
 /// `--power` simulates power cuts, in which unsynced writes are lost. It tests a single node (200 rounds;
 /// `--act load|stop|again|twice|rest` selects one scenario), or three nodes with `--cluster` (50 rounds).
@@ -63,20 +63,20 @@ pub fn crash(args: &[String]) -> Result<bool> {
         &["rounds", "seed", "gib", "against", "act", "session"],
     )?;
     let quick = options.has("quick");
-    let of_cluster = options.has("cluster");
+    let is_cluster = options.has("cluster");
     let power = options.has("power") || options.value("act").is_some_and(|act| ["power", "blackout"].contains(&act));
     if power && let Err(why) = power::mounts::enter() {
         say(&format!("NOT RUN: power cuts, because disks cannot be mounted here: {why:#}\n0 passed, 0 failed"));
         return Ok(true);
     }
-    let (all, few) = match (power, of_cluster) {
+    let (full_rounds, quick_rounds) = match (power, is_cluster) {
         (true, false) => (200, 20),
         (true, true) => (50, 4),
         (false, true) if options.has("transactions") => (12, 3),
         (false, true) => (6, 6),
         (false, false) => (50, 6),
     };
-    let rounds = options.number("rounds", if quick { few } else { all })?;
+    let rounds = options.number("rounds", if quick { quick_rounds } else { full_rounds })?;
     let seed = options.number("seed", stopwatch::now_ms())?;
     let contender = Contender::read(options.value("against").unwrap_or("ottla"))?;
     let scratch = Scratch::new("crash")?;
@@ -87,19 +87,19 @@ pub fn crash(args: &[String]) -> Result<bool> {
         return Ok(true);
     }
     let result = match options.has("compaction") {
-        _ if of_cluster && power => {
+        _ if is_cluster && power => {
             cluster::run_power_cuts(&plan(&options, contender, rounds)?, scratch.path(), &mut rng)
         }
         _ if power => power::run_all(contender, scratch.path(), rounds, options.value("act"), &mut rng),
-        _ if of_cluster => cluster::run_all(&plan(&options, contender, rounds)?, scratch.path(), &mut rng),
+        _ if is_cluster => cluster::run_all(&plan(&options, contender, rounds)?, scratch.path(), &mut rng),
         true => compaction::run_rounds(contender, scratch.path(), rounds, &mut rng),
         false => {
             let round_options = RoundOptions { with_java: !options.has("no-java"), moves: options.has("moves") };
             run_rounds(contender, scratch.path(), rounds, &mut rng, round_options)
         }
     };
-    let recovers = !quick && !power && !of_cluster && !options.has("compaction") && !options.has("moves");
-    let result = result.and_then(|()| match options.number("gib", u64::from(recovers))? {
+    let measures_recovery = !quick && !power && !is_cluster && !options.has("compaction") && !options.has("moves");
+    let result = result.and_then(|()| match options.number("gib", u64::from(measures_recovery))? {
         0 => Ok(()),
         gib => recovery::measure(contender, scratch.path(), gib).map(|line| say(&line)),
     });
@@ -124,17 +124,17 @@ fn plan(options: &Options, contender: Contender, rounds: u64) -> Result<cluster:
         Contender::Kafka => Kind::Kafka,
         Contender::Floor | Contender::Metrics => bail!("--cluster runs only against ottla or kafka"),
     };
-    let mut keys = Vec::new();
+    let mut configs = Vec::new();
     let transactions = options.has("transactions");
     if transactions || options.value("session").is_some() {
         // Default to a short session timeout, because transactions repeatedly have to wait for a failed node to be
         // fenced.
         let session = options.number("session", 3_000)?;
-        keys.push(("broker.session.timeout.ms".to_owned(), session.to_string()));
-        keys.push(("broker.heartbeat.interval.ms".to_owned(), (session / 5).max(1).to_string()));
+        configs.push(("broker.session.timeout.ms".to_owned(), session.to_string()));
+        configs.push(("broker.heartbeat.interval.ms".to_owned(), (session / 5).max(1).to_string()));
     }
     let act = options.value("act").map(cluster::Act::read).transpose()?;
-    Ok(cluster::Plan { kind, rounds, act, transactions, keys })
+    Ok(cluster::Plan { kind, rounds, act, transactions, keys: configs })
 }
 
 /// Optional extra load: Kafka's VerifiableProducer, and replica moves between log directories.
@@ -153,7 +153,8 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
     admin::create(&mut connection, java::TOPIC, 1)?;
     let mut loads = (0..PRODUCERS).map(|n| Load::new(load::RAW, n, &mut connection)).collect::<Result<Vec<_>>>()?;
     let java = if round_options.with_java { Some(java::Producer::start(&site.address(), dir)?) } else { None };
-    let (mut restarts, mut moves) = (Vec::new(), moves::Moves::new(round_options.moves.then(|| site.log_dirs()), rng));
+    let (mut restart_times, mut moves) =
+        (Vec::new(), moves::Moves::new(round_options.moves.then(|| site.log_dirs()), rng));
     for round in 1..=rounds {
         let seeds: Vec<u64> = loads.iter().map(|_| rng.next_u64()).collect();
         load_and_kill(running, &mut loads, &seeds, Duration::from_millis(100 + rng.below(1400)), &mut moves)?;
@@ -167,7 +168,7 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
                 .map(|dir| dir.join(&partition))
                 .find(|partition_dir| partition_dir.is_dir());
             if let Some(partition_dir) = partition_dir {
-                remark = format!("; {} after the end of {partition}", torn::tail(&partition_dir, rng)?);
+                remark = format!("; appended {} to the log of {partition}", torn::tail(&partition_dir, rng)?);
             }
         }
         if round % 5 == 0 {
@@ -179,15 +180,15 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
         running = site.start().with_context(|| format!("round {round}"))?;
         let mut connection = Connection::open(&site.address())?;
         admin::wait_served(&mut connection, TOPIC, PARTITIONS)?;
-        let served = running.process.started().elapsed();
+        let restart_time = running.process.started().elapsed();
         let found = verify::verify_all(&mut connection, &loads).with_context(|| format!("after round {round}"))?;
         let acknowledged: u64 = loads.iter().map(Load::acknowledged).sum();
         let unacknowledged: u64 = loads.iter().map(Load::unacknowledged).sum();
         say(&format!(
             "round {round}: {acknowledged} acknowledged, {found} found, {unacknowledged} unacknowledged; available after {} ms{remark}",
-            served.as_millis()
+            restart_time.as_millis()
         ));
-        restarts.push(served);
+        restart_times.push(restart_time);
     }
     // Run a last round without a kill, so that unacknowledged batches are resent. Every record must then be in the log.
     let stop = AtomicBool::new(false);
@@ -217,8 +218,8 @@ fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng, roun
     if round_options.moves {
         say(&moves.summary());
     }
-    restarts.sort();
-    let median = restarts.get(restarts.len() / 2).copied().unwrap_or_default();
+    restart_times.sort();
+    let median = restart_times.get(restart_times.len() / 2).copied().unwrap_or_default();
     say(&format!("ran {rounds} rounds; the median restart took {} ms", median.as_millis()));
     Ok(())
 }

@@ -45,8 +45,8 @@ use crate::kit::{Broker, Cluster, Kind, Layout, Tools};
 use client::Client;
 pub use generated::{Names, one_of_each_named};
 
-/// A part of the script, the fixed sequence of requests that [`script`] sends. Each part runs separately against each
-/// of the two brokers.
+/// One part of the fixed request sequence that [`script`] sends. Each part runs separately against each of the two
+/// brokers.
 type Part = fn(&mut Client) -> Result<()>;
 
 /// The parts, in the order in which they run. A part may use topics that earlier parts created.
@@ -193,7 +193,7 @@ pub fn trouble(folder: &Path, judged: Kind, show: bool) -> Result<String> {
     compare::compare(&expected, &actual, judged, show)
 }
 
-/// Compares 100,000 decisions on random ACLs with those of Apache Kafka's authorizer.
+/// Compares the authorizers of Ottla and Apache Kafka on 100,000 decisions, using random ACLs.
 ///
 /// # Errors
 /// A decision differs.
@@ -227,8 +227,8 @@ pub fn rights(folder: &Path, judged: Kind, show: bool) -> Result<String> {
         let actual = rights::run(judged, &folder.join("judged"), layout());
         anyhow::Ok((actual?, expected.join().map_err(|_| anyhow!("the script panicked"))??))
     })?;
-    let ((actual, untried), (expected, _)) = (actual, expected);
-    ensure!(judged == Kind::Kafka || untried.is_empty(), "ACLs are not tested for the APIs {untried:?}");
+    let ((actual, untested), (expected, _)) = (actual, expected);
+    ensure!(judged == Kind::Kafka || untested.is_empty(), "ACLs are not tested for the APIs {untested:?}");
     compare::compare(&expected, &actual, judged, show)
 }
 

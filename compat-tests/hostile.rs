@@ -58,7 +58,7 @@ pub fn hostile(args: &[String]) -> Result<bool> {
     let connections = options.number("connections", 200)?;
     let idle = options.number("idle", 2000)?;
     let seed = options.number("seed", stopwatch::now_ms())?;
-    let (most_mib, max_ms) = (options.number("mib", 256)?, options.number("max-ms", 2000)?);
+    let (max_mib, max_ms) = (options.number("mib", 256)?, options.number("max-ms", 2000)?);
     let contender = Contender::read(options.value("against").unwrap_or("ottla"))?;
     raise_open_files()?;
 
@@ -114,19 +114,19 @@ pub fn hostile(args: &[String]) -> Result<bool> {
         Check::new("resident memory stays bounded", || {
             let mib = peak >> 10;
             // Enforce the limit for Ottla only; Apache Kafka's memory is just reported.
-            ensure!(mib > 0 && (mib <= most_mib || contender != Contender::Ottla), "used {mib} MiB, limit {most_mib}");
+            ensure!(mib > 0 && (mib <= max_mib || contender != Contender::Ottla), "used {mib} MiB, limit {max_mib}");
             Ok(format!("resident memory peaked at {mib} MiB"))
         }),
         Check::new("afterwards everything is there and works", || client.afterwards(&site.address())),
         Check::new("connections that ended are forgotten", || verify_sockets_closed(&running)),
     ];
     report.run(&checks, 1);
-    let is_green = report.conclude();
-    if !is_green {
+    let passed = report.conclude();
+    if !passed {
         scratch.keep();
         say(&format!("seed {seed}; the directory is kept: {}", scratch.path().display()));
     }
-    Ok(is_green)
+    Ok(passed)
 }
 
 fn verify_alive(running: &Running) -> Result<String> {
@@ -142,8 +142,8 @@ fn verify_alive(running: &Running) -> Result<String> {
 fn verify_sockets_closed(running: &Running) -> Result<String> {
     let since = Stopwatch::start();
     loop {
-        let of = |entry: std::io::Result<std::fs::DirEntry>| std::fs::read_link(entry.ok()?.path()).ok();
-        let open = std::fs::read_dir(format!("/proc/{}/fd", running.process.pid()))?.filter_map(of);
+        let link_target = |entry: std::io::Result<std::fs::DirEntry>| std::fs::read_link(entry.ok()?.path()).ok();
+        let open = std::fs::read_dir(format!("/proc/{}/fd", running.process.pid()))?.filter_map(link_target);
         let sockets = open.filter(|path| path.to_string_lossy().starts_with("socket:")).count();
         if sockets <= SOCKETS_LEFT {
             return Ok(format!("{sockets} sockets remained open after {} ms", since.elapsed().as_millis()));

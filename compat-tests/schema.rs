@@ -1,5 +1,5 @@
-//! Kafka's own message schemas from its jars. Messages are generated and parsed with these schemas alone, independently
-//! of Ottla's codec.
+//! Kafka's own message schemas, read from its jars. Messages are generated and parsed with these schemas alone,
+//! independently of Ottla's codec.
 
 mod bytes;
 mod jar;

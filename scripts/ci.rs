@@ -50,7 +50,7 @@ impl Run {
     #[expect(clippy::disallowed_methods, reason = "the duration of a step is only printed")]
     fn step(&mut self, name: &str, run: impl FnOnce(&mut Failures) -> Result<Tally>) -> Result<()> {
         println!("== {name}");
-        let watch = Instant::now();
+        let started = Instant::now();
         let mut failures = Failures::default();
         let tally = match run(&mut failures) {
             Ok(tally) => tally,
@@ -60,7 +60,7 @@ impl Run {
             }
         };
         let result = if tally.is_green() { "ok" } else { "FAILED" };
-        println!("== {name}: {result} after {} s", watch.elapsed().as_secs());
+        println!("== {name}: {result} after {} s", started.elapsed().as_secs());
         if !tally.is_green() {
             write!(self.failures, "== {name}: FAILED\n{failures}")?;
         }

@@ -15,7 +15,7 @@ use crate::{recording, shell};
 #[allow(clippy::disallowed_methods, reason = "a recording needs the real clock")]
 pub fn cluster(args: &[String]) -> Result<bool> {
     let mut args = args.to_vec();
-    let record = match args.iter().position(|arg| arg == "--record") {
+    let svg_file = match args.iter().position(|arg| arg == "--record") {
         Some(at) => {
             let file = args.get(at + 1).context("--record needs a file")?.clone();
             args.drain(at..at + 2);
@@ -23,13 +23,14 @@ pub fn cluster(args: &[String]) -> Result<bool> {
         }
         None => None,
     };
-    let is_given = std::env::var_os("OTTLA").is_some();
-    if !is_given && !shell::succeeds(shell::cargo(&["build", "--quiet", "--release", "--package", "cli"])?)? {
+    let has_prebuilt_binary = std::env::var_os("OTTLA").is_some();
+    if !has_prebuilt_binary && !shell::succeeds(shell::cargo(&["build", "--quiet", "--release", "--package", "cli"])?)?
+    {
         return Ok(false);
     }
     let mut command = shell::cargo(&["run", "--quiet", "--package", "compat-tests", "--bin", "judge", "--"])?;
     command.arg("cluster").args(&args);
-    let Some(file) = record else { return shell::succeeds(command) };
+    let Some(file) = svg_file else { return shell::succeeds(command) };
     let mut lines: Vec<Line> = Vec::new();
     let mut start = None;
     let succeeded = shell::watched(command, |text| {

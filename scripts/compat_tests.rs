@@ -11,7 +11,7 @@ use crate::tally::{Failures, Tally};
 /// # Errors
 /// If a program cannot be started.
 pub fn run(command_name: &str, args: &[String], failures: &mut Failures) -> Result<Tally> {
-    let needs_no_build = args.iter().any(|word| word == "--address" || word == "--list")
+    let skip_build = args.iter().any(|word| word == "--address" || word == "--list")
         || args.windows(2).any(|pair| pair == ["--against", "kafka"]) && command_name == "compat";
     let needs_kerberos =
         command_name == "compat" && args.iter().any(|word| word == "--all" || word.contains("kerberos"));
@@ -22,22 +22,22 @@ pub fn run(command_name: &str, args: &[String], failures: &mut Failures) -> Resu
     if needs_kerberos {
         build.args(["--features", "gssapi"]);
     }
-    if !needs_no_build && !shell::succeeds(build)? {
+    if !skip_build && !shell::succeeds(build)? {
         return Ok(Tally::one(false));
     }
-    if !needs_no_build {
+    if !skip_build {
         match std::env::var("OTTLA") {
             Ok(program) => println!("program: {program}, from the environment variable OTTLA"),
             Err(_) => println!("program: target/release/ottla, built with the profile `release`"),
         }
     }
-    // Use a release build: unoptimized load generators would be the bottleneck.
+    // Build the test harness in release mode too: unoptimized load generators would be the bottleneck.
     let mut command = shell::cargo(&["run", "--quiet", "--release", "--package", "compat-tests", "--bin", "judge"])?;
     command.arg("--").arg(command_name).args(args);
-    let mut last = None;
+    let mut last_tally = None;
     let succeeded = shell::watched(command, |line| {
-        last = Tally::read(line).or(last);
+        last_tally = Tally::read(line).or(last_tally);
         failures.read(line);
     })?;
-    Ok(last.unwrap_or_default().with_exit(succeeded))
+    Ok(last_tally.unwrap_or_default().with_exit(succeeded))
 }

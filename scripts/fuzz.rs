@@ -31,28 +31,28 @@ pub fn fuzz(args: &[String]) -> Result<Tally> {
             bail!("there is no fuzz target {word}; the targets are {TARGETS:?}");
         }
     }
-    let home = paths::checkout()?.join("fuzz");
+    let dir = paths::checkout()?.join("fuzz");
     let triple = triple()?;
     let mut build = shell::cargo(&["build", "--quiet", "--release", "--locked", "--manifest-path", "fuzz/Cargo.toml"])?;
     // Pass `--target` explicitly, so that Cargo does not apply the coverage flags to build scripts.
-    build.args(["--target", &triple]).arg("--target-dir").arg(home.join("target")).env("RUSTFLAGS", FLAGS);
+    build.args(["--target", &triple]).arg("--target-dir").arg(dir.join("target")).env("RUSTFLAGS", FLAGS);
     if !shell::succeeds(build)? {
         return Ok(Tally::one(false));
     }
     let mut tally = Tally::default();
     for target in TARGETS.iter().filter(|target| chosen.is_empty() || chosen.contains(*target)) {
-        let (found, artifacts) = (home.join("target/corpus").join(target), home.join("artifacts").join(target));
-        std::fs::create_dir_all(&found)?;
+        let (new_inputs, artifacts) = (dir.join("target/corpus").join(target), dir.join("artifacts").join(target));
+        std::fs::create_dir_all(&new_inputs)?;
         std::fs::create_dir_all(&artifacts)?;
-        let mut run = shell::program(home.join("target").join(&triple).join("release").join(target), &[])?;
+        let mut run = shell::program(dir.join("target").join(&triple).join("release").join(target), &[])?;
         run.arg(format!("-max_total_time={seconds}"))
             .args(["-max_len=65536", "-timeout=10", "-rss_limit_mb=512", "-malloc_limit_mb=128", "-verbosity=0"])
             .arg("-print_final_stats=1")
             .arg(format!("-artifact_prefix={}/", artifacts.display()))
             // libFuzzer writes new inputs to the first folder, so the stored corpus goes second and stays unchanged.
-            .args([found, home.join("corpus").join(target)]);
+            .args([new_inputs, dir.join("corpus").join(target)]);
         // Log to a file, and print it only on failure: libFuzzer's output ends with a dictionary of thousands of lines.
-        let output = home.join("target").join(format!("{target}.log"));
+        let output = dir.join("target").join(format!("{target}.log"));
         run.stderr(std::fs::File::create(&output)?);
         let succeeded = shell::succeeds(run)?;
         if !succeeded {

@@ -44,7 +44,7 @@ NAMES              only the checks whose names contain one of these words
 --against kafka    run the same checks against Apache Kafka
 --address A        test the broker running at HOST:PORT
 --threads N        run N checks at a time (2)
---show             print every output of the broker under test
+--show             print the responses and tool outputs for the broker under test
 --page             write the results into docs/compatibility.md",
     },
     Chore {

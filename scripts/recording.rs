@@ -28,11 +28,11 @@ pub fn svg(command: &str, lines: &[Line]) -> String {
         lines.iter().flat_map(|line| wrap(&line.text).into_iter().map(|row| (line.after, row))).collect();
     let width = COLUMNS * CHARACTER.0 + 2 * MARGIN;
     let height = (rows.len() + 1) * CHARACTER.1 + 2 * MARGIN;
-    let (right, bottom) = (width - 1, height - 1);
+    let (frame_width, frame_height) = (width - 1, height - 1);
     let baseline = |row: usize| MARGIN + 13 + row * CHARACTER.1;
     let mut out = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\">\n<style>{STYLE}</style>\n\
-         <rect x=\".5\" y=\".5\" width=\"{right}\" height=\"{bottom}\" rx=\"6\"/>\n\
+         <rect x=\".5\" y=\".5\" width=\"{frame_width}\" height=\"{frame_height}\" rx=\"6\"/>\n\
          <text class=\"c\" x=\"{MARGIN}\" y=\"{}\">$ {}</text>\n",
         baseline(0),
         escape(command),

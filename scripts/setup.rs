@@ -48,7 +48,7 @@ const FILES: &[(&str, &str)] = &[
     ("/usr/lib/podman/netavark", "netavark"),
 ];
 
-/// The files and packages for the Kerberos checks, which run with `--all`.
+/// The files and packages for the Kerberos checks, which run with `compat --all`.
 const KERBEROS: &[(&str, &str)] = &[
     ("/usr/bin/clang", "clang"),
     ("/usr/include/gssapi/gssapi_ext.h", "libkrb5-dev"),
@@ -93,12 +93,12 @@ fn packages(for_all: bool, missing: &mut Vec<String>) -> Result<()> {
     if wanted.is_empty() {
         return Ok(());
     }
-    let sudo = match (shell::is_installed("apt-get"), is_root()?) {
+    let apt_access = match (shell::is_installed("apt-get"), is_root()?) {
         (true, true) => Some(None),
         (true, false) if shell::is_installed("sudo") => Some(Some("sudo")),
         _ => None,
     };
-    if let Some(sudo) = sudo {
+    if let Some(sudo) = apt_access {
         println!("installing {}", wanted.join(" "));
         apt(sudo, &["update", "-qq"])?;
         let mut args = vec!["install", "-y", "-qq", "--no-install-recommends"];

@@ -36,15 +36,15 @@ pub fn output(mut command: Command) -> Result<String> {
     String::from_utf8(output.stdout).with_context(|| format!("{command:?} did not print UTF-8"))
 }
 
-/// Runs the program and returns whether it succeeded. Each line of its stdout is printed and passed to `see`.
-pub fn watched(mut command: Command, mut see: impl FnMut(&str)) -> Result<bool> {
+/// Runs the program and returns whether it succeeded. Each line of its stdout is printed and passed to `on_line`.
+pub fn watched(mut command: Command, mut on_line: impl FnMut(&str)) -> Result<bool> {
     let mut child = command.stdout(Stdio::piped()).spawn().with_context(|| format!("cannot run {command:?}"))?;
     if let Some(stdout) = child.stdout.take() {
         for line in BufReader::new(stdout).split(b'\n') {
             let line = line?;
             let line = String::from_utf8_lossy(&line);
             println!("{line}");
-            see(&line);
+            on_line(&line);
         }
     }
     Ok(child.wait()?.success())

@@ -14,7 +14,7 @@ use super::contender::Running;
 use crate::kit::{Stopwatch, stopwatch};
 use crate::raw::{Connection, admin, batch, frames};
 
-/// The OffsetCommit version: the newest with topic names and without a member epoch.
+/// The newest OffsetCommit version that has topic names and no member epoch.
 pub const COMMIT: i16 = 8;
 /// Warm-up time, in milliseconds.
 const WARM_UP: u64 = 300;
@@ -65,7 +65,7 @@ impl Measurement {
         self.latency.len() as f64 / self.seconds
     }
 
-    /// Returns the broker's processor time for each request, in microseconds.
+    /// Returns the broker's mean processor time per request, in microseconds.
     pub fn cpu_us(&self) -> f64 {
         self.cpu.as_secs_f64() * 1e6 / self.latency.len().max(1) as f64
     }
@@ -106,24 +106,24 @@ pub fn check_committed(mut response: Bytes) -> Result<()> {
 /// # Errors
 /// A response has an error code, or does not come.
 pub fn measure(
-    it: &Running,
+    broker: &Running,
     topic: &str,
     operation: Operation,
     (connections, in_flight): (usize, usize),
 ) -> Result<Measurement> {
-    let address = it.address();
+    let address = broker.address();
     let end = Duration::from_millis(WARM_UP + MEASURED);
     let watch = Stopwatch::start();
     let clients = std::thread::scope(|scope| {
-        let client = |n| {
+        let spawn_client = |n| {
             let address = &address;
             scope.spawn(move || client(address, topic, operation, (n, in_flight), (watch, end)))
         };
-        let clients: Vec<_> = (0..connections).map(client).collect();
+        let clients: Vec<_> = (0..connections).map(spawn_client).collect();
         crate::pause::until(watch, Duration::from_millis(WARM_UP));
-        let before = it.process.cpu()?;
+        let before = broker.process.cpu()?;
         crate::pause::until(watch, end);
-        let cpu = it.process.cpu()? - before;
+        let cpu = broker.process.cpu()? - before;
         let joined = clients.into_iter().map(|it| it.join().unwrap_or_else(|_| anyhow::bail!("a client panicked")));
         Ok::<_, anyhow::Error>((joined.collect::<Result<Vec<_>>>()?, cpu))
     });
@@ -147,8 +147,8 @@ fn client(
     let mut frame = match operation {
         Operation::Commit => commit(&format!("committer-{number}"), topic, partition..partition + 1, 42)?,
         Operation::Produce(size) => {
-            let record = batch([vec![7; size].as_slice()], None, i64::try_from(stopwatch::now_ms())?)?;
-            frames::produce(topic, -1, &[(partition, &record)])?
+            let record_batch = batch([vec![7; size].as_slice()], None, i64::try_from(stopwatch::now_ms())?)?;
+            frames::produce(topic, -1, &[(partition, &record_batch)])?
         }
     };
     let mut histogram = Histogram::new(3)?;

@@ -40,12 +40,12 @@ pub fn passes(dir: &Path, keys: u64, rounds: u64, contender: Contender, sheet: &
             let bytes = sizes.sum::<Result<u64>>()? as f64;
             rustix::fs::sync();
             let (resident, _) = running.process.resident_kib()?;
-            let (cpu, watch, mut most) = (running.process.cpu()?, Stopwatch::start(), resident);
+            let (cpu, watch, mut peak_kib) = (running.process.cpu()?, Stopwatch::start(), resident);
             admin::alter(&mut connection, &topic, &[("min.cleanable.dirty.ratio", "0")])?;
             // Wait until the cleaner's checkpoint reaches the active segment. Retry a failed read: the broker may be
             // replacing the checkpoint file.
             while cleaner_offsets(&log_dir).unwrap_or_default().get(&format!("{topic}-0")) != Some(&end) {
-                most = most.max(running.process.resident_kib()?.0);
+                peak_kib = peak_kib.max(running.process.resident_kib()?.0);
                 ensure!(watch.left_of(TIMEOUT).is_some(), "{topic} is not compacted after {TIMEOUT:?}");
                 pause::short();
             }
@@ -54,8 +54,8 @@ pub fn passes(dir: &Path, keys: u64, rounds: u64, contender: Contender, sheet: &
             sheet.add(&title(""), Unit::MegabytesPerSecond, Aim::AtLeast(1.0), contender, bytes / took / 1e6);
             let cpu = cpu.as_secs_f64() / bytes * (1u64 << 30) as f64;
             sheet.add(&title(", CPU"), Unit::CpuSecondsPerGib, Aim::AtMost(1.0), contender, cpu);
-            let more = most as f64 / 1024.0;
-            sheet.add(&title(", resident at most"), Unit::Mib, Aim::AtMost(1.0), contender, more);
+            let peak_mib = peak_kib as f64 / 1024.0;
+            sheet.add(&title(", resident at most"), Unit::Mib, Aim::AtMost(1.0), contender, peak_mib);
             admin::delete(&mut connection, &topic)?;
         }
     }
@@ -72,16 +72,16 @@ pub fn fill(connection: &mut Connection, topic: &str, keys: u64, codec: Codec) -
     let configs = [("cleanup.policy", "compact"), ("segment.bytes", "4194304"), ("min.cleanable.dirty.ratio", "1")];
     admin::create_with(connection, topic, 1, &configs)?;
     let every = |step: u64| (0..keys).step_by(usize::try_from(BATCH * step).unwrap_or(usize::MAX));
-    for (value, first) in every(1).map(|first| (1, first)).chain(every(4).map(|first| (2, first))) {
-        let fresh: Vec<NewRecord> = (first..first + BATCH)
+    for (pass, first) in every(1).map(|first| (1, first)).chain(every(4).map(|first| (2, first))) {
+        let records: Vec<NewRecord> = (first..first + BATCH)
             .map(|key| NewRecord {
                 timestamp: 1_700_000_000_000,
                 key: format!("key-{key:012}").into_bytes(),
                 // Use zero-padded random hex digits, so that the values compress to about half their size.
-                value: Some(format!("{:032x}", Rng::new(key << 4 | value).next_u64()).into_bytes()),
+                value: Some(format!("{:032x}", Rng::new(key << 4 | pass).next_u64()).into_bytes()),
             })
             .collect();
-        let batch = encode_batch(&fresh, BatchOptions { codec, producer: None, is_transactional: false })?;
+        let batch = encode_batch(&records, BatchOptions { codec, producer: None, is_transactional: false })?;
         let response = connection.exchange(frames::produce(topic, -1, &[(0, &batch)])?)?;
         let (_, parts) = frames::decode_produce(response)?;
         ensure!(parts.iter().all(|(_, code, _)| *code == 0), "Produce returned {parts:?}");

@@ -61,21 +61,21 @@ pub struct Running {
 }
 
 impl Site {
-    /// Installs the contender in a newly formatted directory under `dir`. `keys` are additional broker configs.
+    /// Installs the contender in a newly formatted directory under `dir`. `configs` are additional broker settings.
     ///
     /// # Errors
     /// The directory cannot be formatted.
-    pub fn new(name: Contender, dir: &Path, keys: &[(&str, &str)]) -> Result<Self> {
-        Self::with_dirs(name, dir, 1, keys)
+    pub fn new(name: Contender, dir: &Path, configs: &[(&str, &str)]) -> Result<Self> {
+        Self::with_dirs(name, dir, 1, configs)
     }
 
     /// Does the same as [`Site::new`], with this number of `log.dirs`.
     ///
     /// # Errors
     /// The same as for [`Site::new`].
-    pub fn with_dirs(name: Contender, dir: &Path, dirs: usize, keys: &[(&str, &str)]) -> Result<Self> {
+    pub fn with_dirs(name: Contender, dir: &Path, dirs: usize, configs: &[(&str, &str)]) -> Result<Self> {
         let layout = Layout { dirs, ..Layout::default() }.with("auto.create.topics.enable", "false");
-        let layout = keys.iter().fold(layout, |layout, (key, value)| layout.with(key, value));
+        let layout = configs.iter().fold(layout, |layout, (key, value)| layout.with(key, value));
         Self::on(name, Node::new(&dir.join(name.text()), layout)?)
     }
 
@@ -111,16 +111,16 @@ impl Site {
         self.node.log_dirs()
     }
 
-    /// Returns the log output of the program.
+    /// Returns the log output of the broker.
     pub fn log(&self) -> String {
         let path = self.node.properties().with_file_name("log.txt");
         String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
     }
 
-    /// Starts the program, and waits for its first response.
+    /// Starts the broker, and waits for its first response.
     ///
     /// # Errors
-    /// The program exits or never responds.
+    /// The broker exits or never responds.
     pub fn start(&self) -> Result<Running> {
         let process = self.spawn()?;
         let address = self.address().parse()?;
@@ -150,10 +150,10 @@ impl Site {
         Ok(())
     }
 
-    /// Starts the program without waiting for it.
+    /// Starts the broker without waiting for it.
     ///
     /// # Errors
-    /// The program is missing.
+    /// The executable is missing.
     pub fn spawn(&self) -> Result<Process> {
         let dir = self.dir();
         let mut command = match self.name {
@@ -180,7 +180,7 @@ impl Running {
         self.site.address()
     }
 
-    /// Shuts the broker down (SIGTERM). Returns the time that it took.
+    /// Shuts the broker down (SIGTERM). Returns its site and how long the shutdown took.
     ///
     /// # Errors
     /// The process does not exit in time.
@@ -200,9 +200,9 @@ impl Running {
 /// `kafka-run-class.sh`.
 fn kafka(node: &Node) -> Result<Command> {
     let jars = jars::ensure()?;
-    // Copy only the system properties, which set up logging. The other JVM options are tuned for command line tools.
-    let kit = jars.java(128, "WARN");
-    let logging = kit.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));
+    // Of the JVM options for Kafka's command line tools, reuse only the system properties, which set up logging.
+    let tool_command = jars.java(128, "WARN");
+    let logging = tool_command.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));
     let mut java = Command::new("java");
     java.args(["-Xmx1G", "-Xms1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"])
         .args(["-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"])

@@ -21,6 +21,7 @@ use crate::raw::frames::FETCH;
 struct Log {
     file: File,
     starts: Vec<(i64, u64)>,
+    /// The log end offset and the file size.
     end: (i64, u64),
 }
 
@@ -118,12 +119,13 @@ fn produce(frame: &mut [u8], logs: &Logs, dir: &Path) -> Result<Vec<u8>> {
     let mut response = vec![0; 4];
     response.extend_from_slice(at.take(frame, 4)?);
     response.push(0);
-    let client = i16::from_be_bytes(at.take(frame, 2)?.try_into()?);
-    at.take(frame, usize::try_from(client)?)?;
+    let client_id_len = i16::from_be_bytes(at.take(frame, 2)?.try_into()?);
+    at.take(frame, usize::try_from(client_id_len)?)?;
     // Skip the header's tagged fields, the null transactional id, acks and the timeout.
     at.take(frame, 8)?;
     let topics = at.unsigned(frame)?;
     put_unsigned(&mut response, topics as u64);
+    // Count from 1, because a compact array's encoded length is its number of elements plus one.
     for _ in 1..topics {
         let length = at.unsigned(frame)? - 1;
         let name = at.take(frame, length)?;
@@ -157,15 +159,16 @@ fn produce(frame: &mut [u8], logs: &Logs, dir: &Path) -> Result<Vec<u8>> {
 }
 
 fn append(log: &Mutex<Log>, batch: &mut [u8]) -> Result<i64> {
-    let stored = u32::from_be_bytes(*batch.get(17..).and_then(<[u8]>::first_chunk).context("no CRC")?);
-    ensure!(batch.get(21..).map(crc32c::crc32c) == Some(stored), "the batch has a wrong CRC");
-    let last = i32::from_be_bytes(*batch.get(23..).and_then(<[u8]>::first_chunk).context("no last offset delta")?);
+    let stored_crc = u32::from_be_bytes(*batch.get(17..).and_then(<[u8]>::first_chunk).context("no CRC")?);
+    ensure!(batch.get(21..).map(crc32c::crc32c) == Some(stored_crc), "the batch has a wrong CRC");
+    let last_offset_delta =
+        i32::from_be_bytes(*batch.get(23..).and_then(<[u8]>::first_chunk).context("no last offset delta")?);
     let mut log = lock(log);
     let (base, position) = log.end;
     batch.get_mut(..8).context("the request is truncated")?.copy_from_slice(&base.to_be_bytes());
     log.file.write_all_at(batch, position)?;
     log.starts.push((base, position));
-    log.end = (base + i64::from(last) + 1, position + batch.len() as u64);
+    log.end = (base + i64::from(last_offset_delta) + 1, position + batch.len() as u64);
     Ok(base)
 }
 

@@ -16,9 +16,10 @@ pub fn produce(address: &str, topic: &str, records: u64, properties: &[&str]) ->
     let args = ["--topic", topic, "--num-records", &count, "--record-size", "1024", "--throughput", "-1"];
     let props = ["--producer-props", &server, "acks=all", "batch.size=524288", "linger.ms=5"];
     let output = run("org.apache.kafka.tools.ProducerPerformance", &[&args[..], &props[..], properties].concat())?;
-    let last = output.lines().rfind(|line| line.contains("MB/sec")).context("the tool printed no results")?;
-    let figure = last.split_once('(').and_then(|(_, rest)| rest.split_once(" MB/sec"));
-    let mib: f64 = figure.with_context(|| format!("no throughput in {last}"))?.0.parse()?;
+    let result_line = output.lines().rfind(|line| line.contains("MB/sec")).context("the tool printed no results")?;
+    let throughput = result_line.split_once('(').and_then(|(_, rest)| rest.split_once(" MB/sec"));
+    let mib: f64 = throughput.with_context(|| format!("no throughput in {result_line}"))?.0.parse()?;
+    // The tool prints "MB/sec" but measures MiB/s, so convert.
     Ok(mib * 1.048_576)
 }
 
@@ -31,9 +32,9 @@ pub fn consume(address: &str, topic: &str, records: u64, properties: &Path) -> R
     let args = ["--bootstrap-server", address, "--topic", topic, "--num-records", &count, "--command-config", &file];
     let output = run("org.apache.kafka.tools.ConsumerPerformance", &args)?;
     // The result line starts with a date. Its columns are start, end, MiB, MiB/s and so on: take the fourth.
-    let last = output.lines().rfind(|line| line.starts_with("20")).context("the tool printed no results")?;
-    let figure = last.split(',').nth(3).with_context(|| format!("no throughput in {last}"))?;
-    let mib: f64 = figure.trim().parse()?;
+    let result_line = output.lines().rfind(|line| line.starts_with("20")).context("the tool printed no results")?;
+    let throughput = result_line.split(',').nth(3).with_context(|| format!("no throughput in {result_line}"))?;
+    let mib: f64 = throughput.trim().parse()?;
     Ok(mib * 1.048_576)
 }
 

@@ -30,10 +30,10 @@ pub struct Pace<'a> {
 /// A response has an error code, or does not come.
 pub fn measure(address: &str, pace: Pace<'_>, seconds: u64) -> Result<Histogram<u64>> {
     let Pace { topic, partition, rate, linger_ms } = pace;
-    let records = (rate * linger_ms).div_ceil(1000);
-    let warm_up = WARM_UP_MS / linger_ms;
-    let ticks = warm_up + seconds * 1000 / linger_ms;
-    let batch = filled(usize::try_from(records)?)?;
+    let records_per_request = (rate * linger_ms).div_ceil(1000);
+    let warm_up_ticks = WARM_UP_MS / linger_ms;
+    let ticks = warm_up_ticks + seconds * 1000 / linger_ms;
+    let batch = filled(usize::try_from(records_per_request)?)?;
     let mut frame = frames::produce(topic, -1, &[(partition, &batch)])?;
     let mut sender = Connection::open(address)?;
     let mut receiver = sender.try_clone()?;
@@ -45,12 +45,12 @@ pub fn measure(address: &str, pace: Pace<'_>, seconds: u64) -> Result<Histogram<
             let mut buffer = Vec::new();
             for tick in 0..ticks {
                 receiver.receive_into(&mut buffer).with_context(|| format!("reading response {tick} of {ticks}"))?;
-                let late = watch.elapsed().saturating_sub(due(tick));
-                let (id, parts) = frames::decode_produce(bytes::Bytes::copy_from_slice(&buffer))?;
-                ensure!(u64::try_from(id)? == tick, "the Produce responses arrived out of order");
-                ensure!(parts.iter().all(|(_, code, _)| *code == 0), "Produce returned an error: {parts:?}");
-                if tick >= warm_up {
-                    histogram.record_n(u64::try_from(late.as_micros())?, records)?;
+                let latency = watch.elapsed().saturating_sub(due(tick));
+                let (correlation_id, partitions) = frames::decode_produce(bytes::Bytes::copy_from_slice(&buffer))?;
+                ensure!(u64::try_from(correlation_id)? == tick, "the Produce responses arrived out of order");
+                ensure!(partitions.iter().all(|(_, code, _)| *code == 0), "Produce returned an error: {partitions:?}");
+                if tick >= warm_up_ticks {
+                    histogram.record_n(u64::try_from(latency.as_micros())?, records_per_request)?;
                 }
             }
             Ok(histogram)

@@ -28,9 +28,9 @@ const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x06joined\xff\xff\xff\xff";
 /// Session timeout, long enough that no member expires between its heartbeats.
 const SESSION_MS: i32 = 300_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Combined heartbeat rate of all members while their group forms: the smaller the group, the shorter the interval. A
-/// member learns of a rebalance only at its next heartbeat. With a fixed interval, that wait would dominate the time
-/// measured for a small group.
+/// Combined heartbeat rate of all members while their group forms. A member learns of a rebalance only at its next
+/// heartbeat. With a fixed interval, that wait would dominate the time measured for a small group. With a fixed
+/// combined rate, a smaller group gets a shorter interval.
 const HEARTBEATS_PER_SECOND: f64 = 5000.0;
 
 /// A group member. Several members may share a connection.
@@ -103,21 +103,21 @@ pub fn join_all(address: &str, group: &str, size: usize) -> Result<Duration> {
     admin::wait_for_coordinator(&mut Connection::open(address)?, group)?;
     let mut connections = (0..size).map(|_| Connection::open(address)).collect::<Result<Vec<_>>>()?;
     let generations: Vec<AtomicI32> = (0..size).map(|_| AtomicI32::new(-1)).collect();
-    let over = AtomicBool::new(false);
+    let stop = AtomicBool::new(false);
     let interval = Duration::from_secs_f64(size as f64 / HEARTBEATS_PER_SECOND);
     let watch = Stopwatch::start();
     std::thread::scope(|scope| {
         let clients: Vec<_> = connections
             .iter_mut()
             .zip(&generations)
-            .map(|(connection, mine)| {
-                let over = &over;
+            .map(|(connection, synced_generation)| {
+                let stop = &stop;
                 let client = move || {
-                    let lived = run_member(connection, group, interval, mine, over);
-                    if lived.is_err() {
-                        over.store(true, Ordering::SeqCst);
+                    let result = run_member(connection, group, interval, synced_generation, stop);
+                    if result.is_err() {
+                        stop.store(true, Ordering::SeqCst);
                     }
-                    lived
+                    result
                 };
                 std::thread::Builder::new().stack_size(256 << 10).spawn_scoped(scope, client)
             })
@@ -127,12 +127,12 @@ pub fn join_all(address: &str, group: &str, size: usize) -> Result<Duration> {
             if first >= 0 && generations.iter().all(|it| it.load(Ordering::SeqCst) == first) {
                 break Some(watch.elapsed());
             }
-            if over.load(Ordering::SeqCst) || watch.left_of(TIMEOUT).is_none() {
+            if stop.load(Ordering::SeqCst) || watch.left_of(TIMEOUT).is_none() {
                 break None;
             }
             pause::until(Stopwatch::start(), Duration::from_millis(1));
         };
-        over.store(true, Ordering::SeqCst);
+        stop.store(true, Ordering::SeqCst);
         for client in clients {
             client.join().unwrap_or_else(|_| bail!("a member panicked"))?;
         }
@@ -145,21 +145,21 @@ fn run_member(
     connection: &mut Connection,
     group: &str,
     heartbeat_interval: Duration,
-    mine: &AtomicI32,
-    over: &AtomicBool,
+    synced_generation: &AtomicI32,
+    stop: &AtomicBool,
 ) -> Result<()> {
     let mut member = Member::new(group);
-    while !over.load(Ordering::SeqCst) {
-        mine.store(-1, Ordering::SeqCst);
+    while !stop.load(Ordering::SeqCst) {
+        synced_generation.store(-1, Ordering::SeqCst);
         let joined = member.join(connection)?;
         match member.sync(connection, &joined)? {
-            0 => mine.store(member.generation, Ordering::SeqCst),
+            0 => synced_generation.store(member.generation, Ordering::SeqCst),
             REBALANCE_IN_PROGRESS => continue,
             error => bail!("SyncGroup returned error {error}"),
         }
         loop {
             pause::until(Stopwatch::start(), heartbeat_interval);
-            if over.load(Ordering::SeqCst) {
+            if stop.load(Ordering::SeqCst) {
                 break;
             }
             match connection.call(HEARTBEAT, &member.heartbeat_request())?.error_code {
@@ -191,24 +191,24 @@ pub struct SmallGroups {
 ///
 /// # Errors
 /// A request is rejected.
-pub fn small_groups(it: &Running, groups: usize, seconds: u64) -> Result<SmallGroups> {
-    let address = it.address();
+pub fn small_groups(broker: &Running, groups: usize, seconds: u64) -> Result<SmallGroups> {
+    let address = broker.address();
     admin::wait_for_all_coordinators(&mut Connection::open(&address)?)?;
-    let (before, _) = it.process.resident_kib()?;
-    let parts = on_threads(|part| {
+    let (before, _) = broker.process.resident_kib()?;
+    let clients = on_threads(|index| {
         let mut connections: Vec<_> = (0..GROUP_SIZE).map(|_| Connection::open(&address)).collect::<Result<_>>()?;
-        let mine = (0..groups).filter(|n| n % CLIENTS == part);
-        let made: Vec<_> =
-            mine.map(|n| create_group(&mut connections, &format!("crowd-{n}"))).collect::<Result<_>>()?;
-        Ok((connections, made.into_iter().flatten().collect::<Vec<_>>()))
+        let group_numbers = (0..groups).filter(|n| n % CLIENTS == index);
+        let created: Vec<_> =
+            group_numbers.map(|n| create_group(&mut connections, &format!("crowd-{n}"))).collect::<Result<_>>()?;
+        Ok((connections, created.into_iter().flatten().collect::<Vec<_>>()))
     })?;
-    let (after, _) = it.process.resident_kib()?;
-    let parts: Vec<_> = parts.into_iter().map(std::sync::Mutex::new).collect();
-    let (watch, cpu) = (Stopwatch::start(), it.process.cpu()?);
-    let heartbeats = on_threads(|part| {
-        let part = parts.get(part).context("no such client")?;
-        let mut part = part.lock().map_err(|_| anyhow::anyhow!("a client panicked"))?;
-        let (connections, members) = &mut *part;
+    let (after, _) = broker.process.resident_kib()?;
+    let clients: Vec<_> = clients.into_iter().map(std::sync::Mutex::new).collect();
+    let (watch, cpu) = (Stopwatch::start(), broker.process.cpu()?);
+    let heartbeats = on_threads(|index| {
+        let client = clients.get(index).context("no such client")?;
+        let mut client = client.lock().map_err(|_| anyhow::anyhow!("a client panicked"))?;
+        let (connections, members) = &mut *client;
         let connection = connections.first_mut().context("no connection")?;
         let mut count = 0_u32;
         for member in members.iter().cycle() {
@@ -221,7 +221,7 @@ pub fn small_groups(it: &Running, groups: usize, seconds: u64) -> Result<SmallGr
         }
         Ok(count)
     })?;
-    let (cpu, count) = (it.process.cpu()? - cpu, heartbeats.into_iter().sum::<u32>().max(1));
+    let (cpu, count) = (broker.process.cpu()? - cpu, heartbeats.into_iter().sum::<u32>().max(1));
     let heartbeats_per_second = f64::from(count) / watch.elapsed().as_secs_f64();
     Ok(SmallGroups { kib: after.saturating_sub(before), heartbeats_per_second, cpu: cpu / count })
 }
@@ -230,7 +230,7 @@ pub fn small_groups(it: &Running, groups: usize, seconds: u64) -> Result<SmallGr
 fn on_threads<T: Send>(work: impl Fn(usize) -> Result<T> + Sync) -> Result<Vec<T>> {
     std::thread::scope(|scope| {
         let work = &work;
-        let clients: Vec<_> = (0..CLIENTS).map(|part| scope.spawn(move || work(part))).collect();
+        let clients: Vec<_> = (0..CLIENTS).map(|index| scope.spawn(move || work(index))).collect();
         clients.into_iter().map(|it| it.join().unwrap_or_else(|_| bail!("a client panicked"))).collect()
     })
 }
@@ -238,24 +238,25 @@ fn on_threads<T: Send>(work: impl Fn(usize) -> Result<T> + Sync) -> Result<Vec<T
 /// Creates a stable group of three. The first member joins alone, and rejoins once the others are waiting for it.
 fn create_group(connections: &mut [Connection], group: &str) -> Result<Vec<Member>> {
     let mut members: Vec<Member> = (0..connections.len()).map(|_| Member::new(group)).collect();
-    let [(first, head), others @ ..] = &mut *connections.iter_mut().zip(&mut members).collect::<Vec<_>>() else {
+    let [(leader_connection, leader), others @ ..] = &mut *connections.iter_mut().zip(&mut members).collect::<Vec<_>>()
+    else {
         bail!("no connections");
     };
-    head.join(first)?;
+    leader.join(leader_connection)?;
     for (connection, member) in &mut *others {
         connection.send(&mut frame(0, JOIN, &member.join_request())?)?;
     }
     let describe = DescribeGroupsRequest::default().with_groups(vec![admin::group(group)]);
-    while first.call(3, &describe)?.groups.first().is_none_or(|it| it.members.len() < GROUP_SIZE) {
+    while leader_connection.call(3, &describe)?.groups.first().is_none_or(|it| it.members.len() < GROUP_SIZE) {
         pause::short();
     }
-    let led = head.join(first)?;
+    let join_response = leader.join(leader_connection)?;
     for (connection, member) in &mut *others {
         let mut response = connection.receive()?;
         ResponseHeader::decode(&mut response, 0)?;
         member.joined(&JoinGroupResponse::decode(&mut response, JOIN)?)?;
     }
-    ensure!(head.sync(first, &led)? == 0, "the leader's SyncGroup failed");
+    ensure!(leader.sync(leader_connection, &join_response)? == 0, "the leader's SyncGroup failed");
     for (connection, member) in others {
         ensure!(member.sync(connection, &JoinGroupResponse::default())? == 0, "a follower's SyncGroup failed");
     }

@@ -44,8 +44,9 @@ fn group(number: usize) -> String {
     format!("group-of-offsets-{number}")
 }
 
-fn fill(it: &Running, count: usize) -> Result<()> {
-    let mut connection = Connection::open(&it.address())?;
+/// Commits `count` offsets. Group number n commits offset n for every partition.
+fn fill(broker: &Running, count: usize) -> Result<()> {
+    let mut connection = Connection::open(&broker.address())?;
     admin::create(&mut connection, TOPIC, PARTITIONS)?;
     admin::wait_for_all_coordinators(&mut connection)?;
     let groups = count / PARTITIONS as usize;
@@ -61,13 +62,13 @@ fn fill(it: &Running, count: usize) -> Result<()> {
 }
 
 /// Returns the time from the start of the process until the broker returns the last committed offset.
-fn time_to_offset(it: &Running, count: usize) -> Result<Duration> {
-    let last = count / PARTITIONS as usize - 1;
+fn time_to_offset(broker: &Running, count: usize) -> Result<Duration> {
+    let last_group = count / PARTITIONS as usize - 1;
     let topic = OffsetFetchRequestTopic::default().with_name(admin::name(TOPIC));
     let request = OffsetFetchRequest::default()
-        .with_group_id(admin::group(&group(last)))
+        .with_group_id(admin::group(&group(last_group)))
         .with_topics(Some(vec![topic.with_partition_indexes(vec![PARTITIONS - 1])]));
-    let mut connection = Connection::open(&it.address())?;
+    let mut connection = Connection::open(&broker.address())?;
     let since = Stopwatch::start();
     loop {
         let response = connection.call(7, &request)?;
@@ -75,8 +76,8 @@ fn time_to_offset(it: &Running, count: usize) -> Result<Duration> {
             0 => {
                 let offset = response.topics.first().and_then(|topic| topic.partitions.first());
                 let offset = offset.context("the OffsetFetch response has no offset")?.committed_offset;
-                ensure!(offset == i64::try_from(last)?, "wrong committed offset: {offset}");
-                return Ok(it.process.started().elapsed());
+                ensure!(offset == i64::try_from(last_group)?, "wrong committed offset: {offset}");
+                return Ok(broker.process.started().elapsed());
             }
             // Retry while the coordinator is unavailable or loading.
             14..=16 if since.left_of(TIMEOUT).is_some() => pause::short(),

@@ -16,6 +16,7 @@ use crate::kit::Stopwatch;
 use crate::raw::admin;
 
 const HALF: Aim = Aim::AtMost(0.5);
+/// Records per second in the latency measurement, over all nodes.
 const RATE: u64 = 20_000;
 /// Default `linger.ms` of the Java producer (KIP-1030).
 const LINGER_MS: u64 = 5;
@@ -30,9 +31,9 @@ pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut She
 
 impl Three {
     fn measure(&self, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
-        let warm = Plan { mib: plan.mib.min(256), seconds: plan.seconds.min(2), ..*plan };
-        self.load("warm", &warm, &mut Sheet::default())?;
-        self.latency("warm-latency", &warm, &mut Sheet::default())?;
+        let warm_up = Plan { mib: plan.mib.min(256), seconds: plan.seconds.min(2), ..*plan };
+        self.load("warm", &warm_up, &mut Sheet::default())?;
+        self.latency("warm-latency", &warm_up, &mut Sheet::default())?;
         self.load("load", plan, sheet)?;
         self.latency("latency", plan, sheet)?;
         self.tool("tool", plan, sheet)
@@ -41,26 +42,30 @@ impl Three {
     /// Measures the throughput of producers and consumers. One client per node handles the partitions that the node
     /// leads.
     fn load(&self, topic: &str, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
-        let led = self.create(topic, 12)?;
-        let share = (plan.mib << 20) / led.len() as u64;
+        let by_leader = self.create(topic, 12)?;
+        let bytes_per_node = (plan.mib << 20) / by_leader.len() as u64;
         rustix::fs::sync();
         let (before, watch) = (self.cpu()?, Stopwatch::start());
-        let produced = self.each(&led, |address, led| Ok(throughput::produce_into(address, topic, led, share)?.1))?;
+        let produced = self.each(&by_leader, |address, partitions| {
+            Ok(throughput::produce_into(address, topic, partitions, bytes_per_node)?.1)
+        })?;
         self.report("produce, 3 nodes, 3 replicas", (before, watch), produced.values().sum(), sheet)?;
         rustix::fs::sync();
         let (before, watch) = (self.cpu()?, Stopwatch::start());
-        let consumed = self.each(&led, |address, led| Ok(throughput::consume_from(address, topic, led, share)?.1))?;
+        let consumed = self.each(&by_leader, |address, partitions| {
+            Ok(throughput::consume_from(address, topic, partitions, bytes_per_node)?.1)
+        })?;
         self.report("consume, 3 nodes", (before, watch), consumed.values().sum(), sheet)?;
         admin::delete(&mut self.any()?, topic)
     }
 
     fn latency(&self, topic: &str, plan: &Plan, sheet: &mut Sheet) -> Result<()> {
-        let led = self.create(topic, self.count() as i32)?;
-        let rate = RATE / led.len() as u64;
+        let by_leader = self.create(topic, self.count() as i32)?;
+        let rate = RATE / by_leader.len() as u64;
         rustix::fs::sync();
         let before = self.cpu()?;
-        let histograms = self.each(&led, |address, led| {
-            let partition = *led.first().context("the node leads no partition")?;
+        let histograms = self.each(&by_leader, |address, partitions| {
+            let partition = *partitions.first().context("the node leads no partition")?;
             latency::measure(address, Pace { topic, partition, rate, linger_ms: LINGER_MS }, plan.seconds)
         })?;
         let cpu = self.cpu()? - before;
@@ -72,8 +77,8 @@ impl Three {
             sheet.add(&format!("{name} at {RATE} rec/s, 3 nodes"), Unit::Milliseconds, aim, self.name, millis);
         }
         let title = format!("a record at {RATE} rec/s, 3 nodes, CPU");
-        let each = cpu.as_secs_f64() * 1e6 / all.len().max(1) as f64;
-        sheet.add(&title, Unit::CpuMicroseconds, NOT_MORE, self.name, each);
+        let micros_per_record = cpu.as_secs_f64() * 1e6 / all.len().max(1) as f64;
+        sheet.add(&title, Unit::CpuMicroseconds, NOT_MORE, self.name, micros_per_record);
         admin::delete(&mut self.any()?, topic)
     }
 
@@ -81,17 +86,23 @@ impl Three {
         self.create(topic, 12)?;
         let before = self.cpu()?;
         let records = plan.mib << 10;
-        let produced = java_tools::produce(&self.addresses(), topic, records, &[])?;
+        let mb_per_second = java_tools::produce(&self.addresses(), topic, records, &[])?;
         let cpu = self.cpu()? - before;
         let title = "ProducerPerformance, 3 nodes";
-        sheet.add(title, Unit::MegabytesPerSecond, NOT_WORSE, self.name, produced);
+        sheet.add(title, Unit::MegabytesPerSecond, NOT_WORSE, self.name, mb_per_second);
         let cpu = cpu.as_secs_f64() / ((plan.mib << 20) as f64 / GIB);
         sheet.add(&format!("{title}, CPU"), Unit::CpuSecondsPerGib, NOT_MORE, self.name, cpu);
         admin::delete(&mut self.any()?, topic)
     }
 
-    fn report(&self, title: &str, (cpu, watch): (Duration, Stopwatch), bytes: u64, sheet: &mut Sheet) -> Result<()> {
-        let (took, cpu) = (watch.elapsed(), self.cpu()? - cpu);
+    fn report(
+        &self,
+        title: &str,
+        (cpu_before, watch): (Duration, Stopwatch),
+        bytes: u64,
+        sheet: &mut Sheet,
+    ) -> Result<()> {
+        let (took, cpu) = (watch.elapsed(), self.cpu()? - cpu_before);
         let bytes = bytes as f64;
         sheet.add(title, Unit::MegabytesPerSecond, NOT_WORSE, self.name, bytes / 1e6 / took.as_secs_f64());
         let cpu = cpu.as_secs_f64() / (bytes / GIB);

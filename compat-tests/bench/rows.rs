@@ -1,5 +1,5 @@
-//! Runs the benchmark. A row is one workload in the table of results, and a contender is a broker being measured. The
-//! contenders take turns over several rounds.
+//! Runs the benchmark. A row is one workload, which adds one or more lines to the table of results. A contender is a
+//! broker being measured, or the minimal baseline server (`Floor`). The contenders take turns over several rounds.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,6 +18,7 @@ use crate::kit::Stopwatch;
 use crate::pause;
 use crate::raw::{Connection, admin, frames};
 
+// Targets for the ratio of Ottla's figure to Kafka's.
 pub const NOT_WORSE: Aim = Aim::AtLeast(1.0);
 pub const NOT_MORE: Aim = Aim::AtMost(1.0);
 const A_TENTH: Aim = Aim::AtMost(0.1);
@@ -34,8 +35,9 @@ pub struct Plan {
     pub rounds: u64,
     /// Data volume of each produce and consume row, in MiB.
     pub mib: u64,
-    /// Duration of each latency row.
+    /// Duration of each latency row. The other timed rows derive their durations from it.
     pub seconds: u64,
+    /// Number of partitions in the `start` row.
     pub partitions: i32,
     /// Number of partitions in the `wide` row, which measures the startup and failover of a cluster.
     pub wide: i32,
@@ -52,9 +54,13 @@ pub struct Plan {
 /// Rows that `--only` can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Row {
+    /// Throughput with one partition.
     One,
+    /// Throughput with twelve partitions.
     Twelve,
+    /// Latency at 1,000 records per second.
     Slow,
+    /// Latency at 20,000 records per second.
     Fast,
     Memory,
     Start,
@@ -123,10 +129,11 @@ impl Row {
 /// # Errors
 /// A contender fails. The run then stops, because that contender's figures would be meaningless.
 pub fn run(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], sheet: &mut Sheet) -> Result<()> {
-    let alone = [Row::Tls, Row::Start, Row::Groups, Row::Offsets, Row::Compaction, Row::Replicated, Row::Wide];
-    let loads: Vec<Row> = rows.iter().copied().filter(|row| !alone.contains(row)).collect();
-    if !loads.is_empty() {
-        under_load(dir, plan, &loads, contenders, sheet)?;
+    // These rows start their own brokers. The other rows share one process per contender.
+    let standalone = [Row::Tls, Row::Start, Row::Groups, Row::Offsets, Row::Compaction, Row::Replicated, Row::Wide];
+    let load_rows: Vec<Row> = rows.iter().copied().filter(|row| !standalone.contains(row)).collect();
+    if !load_rows.is_empty() {
+        under_load(dir, plan, &load_rows, contenders, sheet)?;
     }
     let brokers: Vec<Contender> =
         contenders.iter().copied().filter(|contender| *contender != Contender::Floor).collect();
@@ -176,11 +183,11 @@ fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], s
         memory(&it, rows, "memory idle", sheet)?;
         running.push(it);
     }
-    let mut warm = Sheet::default();
-    let less = Plan { mib: plan.mib.min(256), seconds: 1, ..*plan };
+    let mut warm_up_sheet = Sheet::default();
+    let warm_up_plan = Plan { mib: plan.mib.min(256), seconds: 1, ..*plan };
     for it in &running {
         for row in rows.iter().filter(|row| !matches!(row, Row::Tools | Row::Join)) {
-            one(it, *row, &less, "warm", &mut warm).with_context(|| it.site.name.text())?;
+            one(it, *row, &warm_up_plan, "warm", &mut warm_up_sheet).with_context(|| it.site.name.text())?;
         }
     }
     for round in 0..plan.rounds {
@@ -202,8 +209,8 @@ fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], s
 
 fn memory(it: &Running, rows: &[Row], title: &str, sheet: &mut Sheet) -> Result<()> {
     if rows.contains(&Row::Memory) {
-        let (now, _) = it.process.resident_kib()?;
-        sheet.add(title, Unit::Mib, A_TENTH, it.site.name, now as f64 / 1024.0);
+        let (resident_kib, _) = it.process.resident_kib()?;
+        sheet.add(title, Unit::Mib, A_TENTH, it.site.name, resident_kib as f64 / 1024.0);
     }
     Ok(())
 }
@@ -328,16 +335,16 @@ fn paces(it: &Running, topic: &str, seconds: u64, sheet: &mut Sheet) -> Result<(
                 measurement.add(&measure(it, topic, *what, clients)?)?;
             }
         }
-        for (_, one, measurement) in &rows {
-            let title = format!("{one}, {how}");
+        for (_, operation, measurement) in &rows {
+            let title = format!("{operation}, {how}");
             sheet.add(&title, Unit::PerSecond, NOT_WORSE, it.site.name, measurement.per_second());
             let p99 = measurement.latency.value_at_quantile(0.99) as f64 / 1000.0;
             sheet.add(&format!("{title}, p99"), Unit::Milliseconds, NOT_MORE, it.site.name, p99);
             sheet.add(&format!("{title}, CPU"), Unit::CpuMicroseconds, NOT_MORE, it.site.name, measurement.cpu_us());
         }
         let [(_, _, commits), produces @ ..] = &rows;
-        for (_, one, measurement) in produces {
-            let title = format!("commit against {one}, {how}, CPU");
+        for (_, operation, measurement) in produces {
+            let title = format!("commit against {operation}, {how}, CPU");
             sheet.add(&title, Unit::Times, NOT_MORE, it.site.name, commits.cpu_us() / measurement.cpu_us());
         }
     }
@@ -398,12 +405,13 @@ fn starts(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> R
     sheet.add(&format!("memory, {many}"), Unit::Mib, A_TENTH, contender, resident as f64 / 1024.0);
     let (site, _) = running.stop()?;
     let mut site = site;
-    for (end, start) in [("SIGTERM", "start after SIGTERM"), ("SIGKILL", "start after SIGKILL")] {
+    for (previous_signal, start) in [("SIGTERM", "start after SIGTERM"), ("SIGKILL", "start after SIGKILL")] {
         let running = site.start()?;
         let served = served(&running, &topics)?;
         sheet.add(&format!("{start}, {many}"), Unit::Milliseconds, A_TWENTIETH, contender, millis(running.ready));
         sheet.add(&format!("{start}, {many}, all serving"), Unit::Milliseconds, A_TWENTIETH, contender, millis(served));
-        site = if end == "SIGTERM" { running.kill() } else { running.stop()?.0 };
+        // Kill the broker after the first restart, so that the second restart follows a SIGKILL.
+        site = if previous_signal == "SIGTERM" { running.kill() } else { running.stop()?.0 };
     }
     Ok(())
 }
@@ -411,7 +419,7 @@ fn starts(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> R
 /// Returns the time from the start of the process until ListOffsets returns the expected end offset for every
 /// partition.
 fn served(running: &Running, topics: &[String]) -> Result<Duration> {
-    let patience = Stopwatch::start();
+    let waited = Stopwatch::start();
     let mut connection = Connection::open(&running.address())?;
     for topic in topics {
         loop {
@@ -419,7 +427,7 @@ fn served(running: &Running, topics: &[String]) -> Result<Duration> {
             if ends.iter().all(|end| *end == Some(16)) {
                 break;
             }
-            anyhow::ensure!(patience.left_of(Duration::from_secs(60)).is_some(), "{topic}: wrong end offsets {ends:?}");
+            anyhow::ensure!(waited.left_of(Duration::from_secs(60)).is_some(), "{topic}: wrong end offsets {ends:?}");
             pause::short();
         }
     }

@@ -136,7 +136,12 @@ impl Sheet {
         let missed = self.0.iter().filter(|line| line.is_met() == Some(false));
         missed
             .map(|line| {
-                format!("{} ({:?}, is {:.3})", line.title, line.aim, line.ratio(Contender::Kafka).unwrap_or_default())
+                format!(
+                    "{} (aim {:?}; ottla/kafka is {:.3})",
+                    line.title,
+                    line.aim,
+                    line.ratio(Contender::Kafka).unwrap_or_default()
+                )
             })
             .collect()
     }
@@ -175,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_that_is_worse_than_kafkas_misses_its_aim() {
+    fn rows_outside_their_limits_are_reported_as_missed() {
         let mut sheet = Sheet::default();
         for (contender, value) in [(Contender::Ottla, 90.0), (Contender::Kafka, 100.0)] {
             sheet.add("produce", Unit::MegabytesPerSecond, Aim::AtLeast(1.0), contender, value);

@@ -121,16 +121,16 @@ impl Three {
         self.nodes.values().map(|it| it.process.cpu()).sum()
     }
 
-    /// Creates a topic, and retries until the request succeeds.
+    /// Creates a topic, and retries until the request succeeds. Unlike `create`, does not wait for the replicas.
     ///
     /// # Errors
     /// Time limit exceeded.
     pub fn make(&self, topic: &str, partitions: i32) -> Result<()> {
-        let since = Stopwatch::start();
+        let stopwatch = Stopwatch::start();
         loop {
             match self.any().and_then(|mut it| state::create(&mut it, topic, partitions)) {
                 Ok(()) => return Ok(()),
-                Err(error) => ensure!(since.left_of(TIMEOUT).is_some(), "{topic} cannot be created: {error:#}"),
+                Err(error) => ensure!(stopwatch.left_of(TIMEOUT).is_some(), "{topic} cannot be created: {error:#}"),
             }
             pause::short();
         }
@@ -143,7 +143,7 @@ impl Three {
     pub fn create(&self, topic: &str, partitions: i32) -> Result<Led> {
         self.make(topic, partitions)?;
         let mut connection = self.any()?;
-        let since = Stopwatch::start();
+        let stopwatch = Stopwatch::start();
         loop {
             let mut led = Led::new();
             for ((_, partition), placed) in
@@ -157,7 +157,7 @@ impl Three {
             if led.len() == self.count() && even && self.serve(topic, &led, partitions)? {
                 return Ok(led);
             }
-            ensure!(since.left_of(TIMEOUT).is_some(), "{topic} is not ready; partitions by leader: {led:?}");
+            ensure!(stopwatch.left_of(TIMEOUT).is_some(), "{topic} is not ready; partitions by leader: {led:?}");
             pause::short();
         }
     }
@@ -184,7 +184,7 @@ impl Three {
         std::thread::scope(|scope| {
             let act = &act;
             let acts = works.iter().map(|(id, work)| {
-                let address = self.nodes.get(id).with_context(|| format!("there is no node {id}"))?.address();
+                let address = self.nodes.get(id).with_context(|| format!("node {id} is not running"))?.address();
                 Ok((*id, scope.spawn(move || act(&address, work))))
             });
             let acts = acts.collect::<Result<Vec<_>>>()?;

@@ -21,13 +21,13 @@ pub fn measure(address: &str, topic: &str, seconds: u64) -> Result<(f64, f64)> {
     let p99 = || anyhow::Ok(latency::measure(address, pace, seconds)?.value_at_quantile(0.99) as f64 / 1000.0);
     let alone = p99()?;
     let stop = AtomicBool::new(false);
-    let (beside, noisy) = std::thread::scope(|scope| {
+    let (with_noisy, noisy) = std::thread::scope(|scope| {
         let noisy = scope
             .spawn(|| produce(&mut Connection::open(address)?, NOISY, (topic, 1), |_| !stop.load(Ordering::Relaxed)));
-        let beside = p99();
+        let with_noisy = p99();
         stop.store(true, Ordering::Relaxed);
-        (beside, noisy.join())
+        (with_noisy, noisy.join())
     });
     noisy.map_err(|_| anyhow!("the noisy client panicked"))??;
-    Ok((alone, beside?))
+    Ok((alone, with_noisy?))
 }

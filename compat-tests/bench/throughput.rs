@@ -17,7 +17,7 @@ const IN_FLIGHT: usize = 5;
 /// Default of the Java consumer's `max.partition.fetch.bytes`.
 const PARTITION_MAX: i32 = 1 << 20;
 
-/// Returns a batch of `records` records with random, incompressible values.
+/// Returns a batch of `records` records with pseudo-random values.
 ///
 /// # Errors
 /// The batch is too long.
@@ -36,7 +36,7 @@ pub fn filled(records: usize) -> Result<Vec<u8>> {
 }
 
 /// Produces at least `bytes` bytes with acks=all, spread over a topic's partitions. Returns the duration and the number
-/// of bytes.
+/// of bytes produced.
 ///
 /// # Errors
 /// A response has an error code, or does not come.
@@ -57,7 +57,7 @@ pub fn produce_into(address: &str, topic: &str, partitions: &[i32], bytes: u64) 
     let requests = bytes.div_ceil(payload);
     let mut sender = Connection::open(address)?;
     let mut receiver = sender.try_clone()?;
-    let (sent, flying) = sync_channel::<()>(IN_FLIGHT);
+    let (take_slot, free_slot) = sync_channel::<()>(IN_FLIGHT);
     let watch = Stopwatch::start();
     std::thread::scope(|scope| {
         let receiving = scope.spawn(move || -> Result<()> {
@@ -68,7 +68,7 @@ pub fn produce_into(address: &str, topic: &str, partitions: &[i32], bytes: u64) 
                     for (partition, code, _) in parts {
                         ensure!(code == 0, "Produce returned error {code} for partition {partition}");
                     }
-                    flying.recv().context("the sender is gone")?;
+                    free_slot.recv().context("the sender is gone")?;
                 }
                 Ok(())
             })();
@@ -78,11 +78,11 @@ pub fn produce_into(address: &str, topic: &str, partitions: &[i32], bytes: u64) 
             result
         });
         for _ in 0..requests {
-            if sent.send(()).is_err() || sender.send(&mut frame).is_err() {
+            if take_slot.send(()).is_err() || sender.send(&mut frame).is_err() {
                 break;
             }
         }
-        drop(sent);
+        drop(take_slot);
         receiving.join().unwrap_or_else(|_| anyhow::bail!("the receiver panicked"))
     })?;
     Ok((watch.elapsed(), requests * payload))

@@ -28,25 +28,26 @@ pub fn rounds(dir: &Path, plan: &Plan, contenders: &[Contender], sheet: &mut She
 
 fn one(dir: &Path, plan: &Plan, contender: Contender, sheet: &mut Sheet) -> Result<()> {
     let secure = SecureNode::new(dir, Layout::default(), Login::None)?;
-    let it = Site::on(contender, secure.node.clone())?.start()?;
-    admin::create(&mut Connection::open(&it.address())?, "tls", 1)?;
-    let authority = format!("ssl.truststore.location={}", secure.certificates.join("ca.pem").display());
-    let properties = ["security.protocol=SSL", "ssl.truststore.type=PEM", &authority];
+    let broker = Site::on(contender, secure.node.clone())?.start()?;
+    admin::create(&mut Connection::open(&broker.address())?, "tls", 1)?;
+    let truststore = format!("ssl.truststore.location={}", secure.certificates.join("ca.pem").display());
+    let properties = ["security.protocol=SSL", "ssl.truststore.type=PEM", &truststore];
     let file = dir.join("client.properties");
     std::fs::write(&file, properties.join("\n"))?;
+    // Each record is 1 KiB.
     let records = plan.mib << 10;
     let gib = (records << 10) as f64 / GIB;
     // Produce once without measuring, to warm up Apache Kafka's JVM.
     java_tools::produce(&secure.address, "tls", records / 4, &properties)?;
-    let before = it.process.cpu()?;
+    let before = broker.process.cpu()?;
     let produced = java_tools::produce(&secure.address, "tls", records, &properties)?;
-    let between = it.process.cpu()?;
+    let between = broker.process.cpu()?;
     let consumed = java_tools::consume(&secure.address, "tls", records, &file)?;
-    let after = it.process.cpu()?;
+    let after = broker.process.cpu()?;
     for (what, speed, cpu) in [("produce", produced, between - before), ("consume", consumed, after - between)] {
         sheet.add(&format!("{what} over TLS"), Unit::MegabytesPerSecond, NOT_WORSE, contender, speed);
         let cpu = cpu.as_secs_f64() / gib;
         sheet.add(&format!("{what} over TLS, CPU"), Unit::CpuSecondsPerGib, NOT_MORE, contender, cpu);
     }
-    it.stop().map(drop)
+    broker.stop().map(drop)
 }

@@ -45,9 +45,9 @@ struct Topics {
 fn measure(cluster: &mut Three, partitions: i32, sheet: &mut Sheet) -> Result<()> {
     let contender = cluster.name;
     let topics = Topics { prefix: "wide-", partitions, each: EACH };
-    let of = format!("3 nodes, {partitions} partitions");
+    let title_prefix = format!("3 nodes, {partitions} partitions");
     let mut add = |title: &str, aim: Aim, took: Duration| {
-        sheet.add(&format!("{of}: {title}"), Unit::Milliseconds, aim, contender, took.as_secs_f64() * 1000.0);
+        sheet.add(&format!("{title_prefix}: {title}"), Unit::Milliseconds, aim, contender, took.as_secs_f64() * 1000.0);
     };
     let watch = Stopwatch::start();
     for topic in 0..partitions / EACH {
@@ -84,7 +84,7 @@ fn measure(cluster: &mut Three, partitions: i32, sheet: &mut Sheet) -> Result<()
 
     let resident = cluster.running().map(|(_, it)| Ok(it.process.resident_kib()?.0)).sum::<Result<u64>>()?;
     let mean = resident as f64 / 1024.0 / cluster.count() as f64;
-    sheet.add(&format!("{of}: memory of each"), Unit::Mib, NOT_MORE, contender, mean);
+    sheet.add(&format!("{title_prefix}: memory of each"), Unit::Mib, NOT_MORE, contender, mean);
     make_large(cluster, partitions * LARGE, sheet)
 }
 
@@ -103,8 +103,8 @@ fn make_large(cluster: &Three, partitions: i32, sheet: &mut Sheet) -> Result<()>
 /// Waits until every partition has a running leader that responds.
 fn wait_led(cluster: &Three, topics: Topics) -> Result<()> {
     wait_until(cluster, topics, |found| {
-        let runs: Vec<i32> = cluster.running().map(|(id, _)| id).collect();
-        Ok(found.values().all(|it| runs.contains(&it.leader)) && all_respond(cluster, found, topics.each)?)
+        let running_ids: Vec<i32> = cluster.running().map(|(id, _)| id).collect();
+        Ok(found.values().all(|it| running_ids.contains(&it.leader)) && all_respond(cluster, found, topics.each)?)
     })
 }
 
@@ -128,7 +128,7 @@ fn wait_in_sync(cluster: &Three, topics: Topics) -> Result<()> {
     wait_until(cluster, topics, |found| Ok(found.values().all(|it| it.in_sync.len() == cluster.count())))
 }
 
-fn wait_until(cluster: &Three, topics: Topics, is: impl Fn(&Partitions) -> Result<bool>) -> Result<()> {
+fn wait_until(cluster: &Three, topics: Topics, is_ready: impl Fn(&Partitions) -> Result<bool>) -> Result<()> {
     let since = Stopwatch::start();
     loop {
         let found = cluster.any().and_then(|mut it| state::partitions(&mut it)).map(|mut found| {
@@ -137,7 +137,7 @@ fn wait_until(cluster: &Three, topics: Topics, is: impl Fn(&Partitions) -> Resul
         });
         if let Ok(found) = &found
             && found.len() == topics.partitions as usize
-            && is(found)?
+            && is_ready(found)?
         {
             return Ok(());
         }
@@ -152,7 +152,7 @@ fn wait_until(cluster: &Three, topics: Topics, is: impl Fn(&Partitions) -> Resul
 }
 
 /// Returns true if every leader answers ListOffsets for all the partitions that it leads.
-fn all_respond(cluster: &Three, found: &Partitions, each: i32) -> Result<bool> {
+fn all_respond(cluster: &Three, found: &Partitions, partitions_per_topic: i32) -> Result<bool> {
     let mut led: BTreeMap<i32, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
     for ((topic, partition), placed) in found {
         led.entry(placed.leader).or_default().entry(topic).or_default().push(*partition);
@@ -160,7 +160,7 @@ fn all_respond(cluster: &Three, found: &Partitions, each: i32) -> Result<bool> {
     let answers = cluster.each(&led, |address, topics| {
         let mut connection = Connection::open(address)?;
         for (topic, partitions) in topics {
-            let ends = admin::end_offsets(&mut connection, topic, each)?;
+            let ends = admin::end_offsets(&mut connection, topic, partitions_per_topic)?;
             if !partitions.iter().all(|it| ends.get(*it as usize).is_some_and(Option::is_some)) {
                 return Ok(false);
             }

@@ -1,4 +1,4 @@
-//! A producer with one record in flight, and a consumer that counts the records.
+//! A producer with one record in flight, and a consumer that checks that each record arrives once and in order.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,7 +13,7 @@ use crate::kit::{Stopwatch, stopwatch};
 use crate::pause;
 use crate::raw::{Connection, Producer, admin, batch, frames, records};
 
-/// A running producer and consumer. Call [`Load::start`], then [`Load::resumed`] after each failure, and
+/// A running producer and consumer. Call [`Load::start`], then [`Load::resumed`] after each node failure, and
 /// [`Load::finish`] at the end.
 pub struct Load {
     shared: Arc<Shared>,
@@ -41,7 +41,7 @@ struct Acknowledged {
     at: Duration,
 }
 
-/// Effect of a failure on the producer.
+/// Effect of a node failure on the producer.
 pub struct Resumed {
     /// Time from the kill to the acknowledgement of the record that waited longest.
     pub after: Duration,
@@ -118,17 +118,17 @@ impl Load {
     /// # Errors
     /// No record is acknowledged within the time limit.
     pub fn resumed(&self, killed: Duration) -> Result<Resumed> {
-        let (since, now) = (Stopwatch::start(), self.now());
+        let (waiting, called_at) = (Stopwatch::start(), self.now());
         loop {
             self.acknowledged()?;
             let acknowledged = self.shared.acknowledged();
-            if acknowledged.last().is_some_and(|last| last.sent > now) {
+            if acknowledged.last().is_some_and(|last| last.sent > called_at) {
                 let later = acknowledged.iter().filter(|one| one.at > killed);
                 let slowest = later.max_by_key(|one| one.latency()).context("nothing was acknowledged")?;
                 return Ok(Resumed { after: slowest.at.saturating_sub(killed), longest: slowest.latency() });
             }
             drop(acknowledged);
-            ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting for a record to be acknowledged");
+            ensure!(waiting.left_of(TIMEOUT).is_some(), "timed out waiting for a record to be acknowledged");
             pause::short();
         }
     }
@@ -175,13 +175,13 @@ impl Shared {
             let sequence = i32::try_from(number & u64::from(i32::MAX.unsigned_abs()))?;
             let value = number.to_be_bytes();
             let timestamp = i64::try_from(stopwatch::now_ms())?;
-            let one = batch([&value[..]], Some(Producer { id, epoch, sequence }), timestamp)?;
-            let frame = frames::produce(self.topic, -1, &[(0, &one)])?;
-            let (sent, since) = (self.clock.elapsed(), Stopwatch::start());
+            let record_batch = batch([&value[..]], Some(Producer { id, epoch, sequence }), timestamp)?;
+            let frame = frames::produce(self.topic, -1, &[(0, &record_batch)])?;
+            let (sent, waiting) = (self.clock.elapsed(), Stopwatch::start());
             loop {
                 match self.try_produce(&mut connection, &frame) {
                     Ok(()) => break,
-                    Err(error) if since.left_of(TIMEOUT).is_none() => return Err(error.context("producing")),
+                    Err(error) if waiting.left_of(TIMEOUT).is_none() => return Err(error.context("producing")),
                     Err(_) => {
                         connection = None;
                         pause::short();
@@ -208,7 +208,7 @@ impl Shared {
     /// Consumes until every acknowledged record is read. Returns the number of records read.
     fn consume(&self) -> Result<u64> {
         let (mut connection, mut consumed) = (None, 0u64);
-        let mut since = Stopwatch::start();
+        let mut since_progress = Stopwatch::start();
         loop {
             let total = self.total.load(Ordering::Relaxed);
             if consumed >= total {
@@ -224,18 +224,18 @@ impl Shared {
                             "record {number:?} was consumed instead of record {consumed}"
                         );
                         consumed += 1;
-                        since = Stopwatch::start();
+                        since_progress = Stopwatch::start();
                     }
                 }
                 Err(error) => {
                     connection = None;
                     pause::short();
-                    if since.left_of(TIMEOUT).is_none() {
+                    if since_progress.left_of(TIMEOUT).is_none() {
                         return Err(error.context(format!("consuming record {consumed}")));
                     }
                 }
             }
-            ensure!(since.left_of(TIMEOUT * 2).is_some(), "timed out waiting to consume record {consumed}");
+            ensure!(since_progress.left_of(TIMEOUT * 2).is_some(), "timed out waiting to consume record {consumed}");
         }
     }
 
@@ -247,8 +247,8 @@ impl Shared {
         let frame = frames::fetch(self.topic, &[(0, from)], 1 << 20, 250)?;
         let (_, _, bytes) =
             frames::decode_fetch(connection.exchange(frame)?)?.pop().context("no partition returned")?;
-        let whole = crate::raw::split_batches(&bytes).map(|batch| batch.bytes.len()).sum();
-        let values = records(bytes.get(..whole).unwrap_or_default())?;
+        let complete_len = crate::raw::split_batches(&bytes).map(|batch| batch.bytes.len()).sum();
+        let values = records(bytes.get(..complete_len).unwrap_or_default())?;
         Ok(values.into_iter().filter(|(offset, _)| *offset >= from).map(|(_, value)| value).collect())
     }
 }

@@ -67,6 +67,8 @@ impl Nodes {
         self.0.iter().try_for_each(Node::start)
     }
 
+    /// Checks that no node has exited unexpectedly.
+    ///
     /// # Errors
     /// A node has exited; the error includes the last lines of that node's log.
     pub fn still_run(&self) -> Result<()> {
@@ -95,11 +97,11 @@ impl Node {
             ensure!(free.is_ok(), "port {port} is in use; choose others with --port N");
         }
         std::fs::create_dir_all(&self.dir).with_context(|| self.dir.display().to_string())?;
-        let (id, port, controller) = (self.id, self.port, self.port + 1);
+        let (id, port, controller_port) = (self.id, self.port, self.port + 1);
         let data = std::path::absolute(self.dir.join("data"))?;
         let text = format!(
             "process.roles=broker,controller\nnode.id={id}\n\
-             listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
+             listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}\n\
              controller.listener.names=CONTROLLER\n\
              listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
              controller.quorum.voters={voters}\nlog.dirs={}\n\

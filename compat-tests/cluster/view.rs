@@ -50,7 +50,7 @@ impl View {
     /// Sends a request to one node after the other, until one responds.
     fn request<T>(&self, mut send: impl FnMut(&mut Connection) -> Result<T>) -> Result<T> {
         let first = self.first.load(Ordering::Relaxed);
-        let mut last = anyhow::anyhow!("there are no nodes");
+        let mut last_error = anyhow::anyhow!("there are no nodes");
         for n in 0..self.addresses.len() {
             let index = (first + n) % self.addresses.len();
             let Some(address) = self.addresses.get(index) else { continue };
@@ -59,10 +59,10 @@ impl View {
                     self.first.store(index, Ordering::Relaxed);
                     return Ok(response);
                 }
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
     fn metadata(&self, topic: Option<&str>) -> Result<MetadataResponse> {
@@ -75,11 +75,11 @@ impl View {
     /// Waits until at least this many brokers are unfenced.
     ///
     /// # Errors
-    /// Time limit exceeded, or `still_run` reports a node that has exited.
-    pub fn wait_alive(&self, brokers: usize, still_run: impl Fn() -> Result<()>) -> Result<()> {
+    /// Time limit exceeded, or `check_running` reports a node that has exited.
+    pub fn wait_alive(&self, brokers: usize, check_running: impl Fn() -> Result<()>) -> Result<()> {
         let since = Stopwatch::start();
         loop {
-            still_run()?;
+            check_running()?;
             match self.metadata(None) {
                 Ok(found) if found.brokers.len() >= brokers => return Ok(()),
                 found if since.left_of(TIMEOUT).is_none() => {
@@ -94,7 +94,7 @@ impl View {
     /// Returns the id of the active controller.
     ///
     /// # Errors
-    /// No node responds, or none knows the active controller.
+    /// No node responds, or the response has an error.
     pub fn controller(&self) -> Result<i32> {
         let topic = TopicData::default()
             .with_topic_name(admin::name("__cluster_metadata"))

@@ -147,6 +147,7 @@ fn authenticate(harness: &Harness, client: &Client, scenario: &str, topic: &str,
     let mut command = client.program.command()?;
     command.env("OTTLA_CERTIFICATES", &secure.certificates);
     Program::start(command, &[&secure.address, topic, scenario], folder, "program")?.end()?;
+    // Expect the same records as in the scenario "none" (no compression).
     check_stored(&mut connection, client, "none", topic)?;
     broker.stop().map(drop)
 }

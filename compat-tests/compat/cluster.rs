@@ -1,6 +1,7 @@
-//! Checks consumer groups in a three-node cluster. If `__consumer_offsets` has one replica, killing a node stalls the
-//! groups that it coordinates. With three replicas, all groups continue. The replication factor is raised from one to
-//! three while the groups commit.
+//! Lists the cluster checks, and implements `cluster story`, which runs consumer groups on three nodes.
+//!
+//! If `__consumer_offsets` has one replica, killing a node stalls the groups that it coordinates. With three replicas,
+//! all groups continue. The check raises the replication factor from one to three while the groups commit.
 
 mod far_apart;
 mod new_topics;
@@ -75,8 +76,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
 fn mixed(harness: &Harness, name: &str) -> Result<String> {
     let controller = if name.contains("under ottla") { Kind::Ottla } else { Kind::Kafka };
     let brokers = [Kind::Ottla, Kind::Kafka, Kind::Ottla];
-    let how = (Release::of(name), name.ends_with(SECURE));
-    mixed::kill_each_broker(controller, &brokers, how, &harness.folder(name)?, &mut Rng::new(now_ms()))
+    let release_and_security = (Release::of(name), name.ends_with(SECURE));
+    mixed::kill_each_broker(controller, &brokers, release_and_security, &harness.folder(name)?, &mut Rng::new(now_ms()))
 }
 
 fn run(kind: Kind, dir: &Path) -> Result<String> {
@@ -109,10 +110,10 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
         commits += member.acknowledged();
     }
     nodes.check_health()?;
-    for (at, id) in ids.into_iter().enumerate() {
+    for (index, id) in ids.into_iter().enumerate() {
         // With Apache Kafka, shut down only the first node gracefully, and kill the others. Stopping a second node
         // leaves the controllers without a majority, and a controlled shutdown then waits five minutes.
-        if kind == Kind::Ottla || at == 0 {
+        if kind == Kind::Ottla || index == 0 {
             nodes.terminate(id)?;
         } else {
             nodes.kill(id)?;
@@ -128,13 +129,13 @@ fn none_lost(run: &TestRun, member: &Member) -> Result<()> {
     let since = Stopwatch::start();
     loop {
         let fetch = |address: &String| member.check_committed(&mut Connection::open(address).ok()?).ok();
-        let committed: Vec<Option<String>> = run.addresses.iter().filter_map(fetch).collect();
-        if committed.contains(&None) {
+        let mismatches: Vec<Option<String>> = run.addresses.iter().filter_map(fetch).collect();
+        if mismatches.contains(&None) {
             return Ok(());
         }
-        let may_be_stale = member.allows_stale_reads || committed.is_empty();
+        let may_be_stale = member.allows_stale_reads || mismatches.is_empty();
         let may_retry = may_be_stale && since.left_of(TIMEOUT).is_some();
-        ensure!(may_retry, "no node returned the last commit of group {}: {committed:?}", member.group);
+        ensure!(may_retry, "no node returned the last commit of group {}: {mismatches:?}", member.group);
         pause::short();
     }
 }
@@ -149,32 +150,32 @@ impl ClusterTest<'_> {
     fn run(&mut self) -> Result<String> {
         self.wait_for_all(self.run.now(), "startup")?;
         let before = self.until("every partition has one replica", 0, |it| it.replicas.len() == 1)?;
-        let first = self.leader(&before, 0)?;
-        let (stopped, continued) = self.kill_only_replica(first, &before)?;
+        let first_victim = self.leader(&before, 0)?;
+        let (stopped, continued) = self.kill_only_replica(first_victim, &before)?;
 
         // Raise the replication factor while the groups keep committing, and measure their longest wait for a response.
         let at = self.run.now();
         self.raise_replication_factor(&before)?;
         let after =
             self.until("every partition has three replicas", 0, |it| it.replicas.len() == 3 && it.in_sync.len() == 3)?;
-        let raised = self.run.now().saturating_sub(at);
+        let time_to_raise = self.run.now().saturating_sub(at);
         self.wait_for_all(self.run.now(), "the replication factor was raised")?;
-        let longest =
+        let longest_gap =
             self.timelines.iter().map(|timeline| timeline.longest_gap(at, self.run.now())).max().unwrap_or_default();
 
-        let second = self.leader(&after, 0)?;
+        let second_victim = self.leader(&after, 0)?;
         let at = self.run.now();
-        self.nodes.kill(second)?;
-        let recovered = self.wait_for_all(at, "one of three replicas was killed")?;
-        self.nodes.start(&[second])?;
-        self.until("all replicas are in sync", second, |it| it.in_sync.len() == 3)?;
+        self.nodes.kill(second_victim)?;
+        let time_to_recover = self.wait_for_all(at, "one of three replicas was killed")?;
+        self.nodes.start(&[second_victim])?;
+        self.until("all replicas are in sync", second_victim, |it| it.in_sync.len() == 3)?;
         Ok(format!(
-            "with one replica, a kill stopped {stopped} groups and {continued} continued; raising the replication \
+            "with one replica, a kill stalled {stopped} groups, while {continued} continued; raising the replication \
              factor to three took {} ms, and no group waited for a response longer than {} ms; \
              after another kill, all groups resumed within {} ms",
-            raised.as_millis(),
-            longest.as_millis(),
-            recovered.as_millis()
+            time_to_raise.as_millis(),
+            longest_gap.as_millis(),
+            time_to_recover.as_millis()
         ))
     }
 
@@ -196,8 +197,8 @@ impl ClusterTest<'_> {
         self.wait_for_responses(&others, at, "a node other than its coordinator was killed")?;
         pause::until(Stopwatch::start(), IDLE_TIME);
         self.wait_for_missing_coordinator(&stopped, id)?;
-        let response = stopped.iter().find(|timeline| timeline.first_response(at).is_some());
-        ensure!(response.is_none(), "a commit succeeded while the only replica was down: {response:?}");
+        let progressed = stopped.iter().find(|timeline| timeline.first_response(at).is_some());
+        ensure!(progressed.is_none(), "a commit succeeded while the only replica was down: {progressed:?}");
         self.nodes.start(&[id])?;
         self.wait_for_responses(&stopped, self.run.now(), "its coordinator was restarted")?;
         Ok((stopped.len(), others.len()))
@@ -269,15 +270,16 @@ impl ClusterTest<'_> {
         }
     }
 
-    fn connect_except(&self, not: i32) -> Result<Connection> {
-        let running = self.nodes.ids().into_iter().find(|id| *id != not && self.nodes.process(*id).is_ok());
+    fn connect_except(&self, excluded: i32) -> Result<Connection> {
+        let running = self.nodes.ids().into_iter().find(|id| *id != excluded && self.nodes.process(*id).is_ok());
         Connection::open(&self.nodes.server(running.context("no other node is running")?)?.node.address())
     }
 
-    /// Waits until `holds` is true for all partitions of `__consumer_offsets`, as seen by a node other than `not`.
-    fn until(&self, what: &str, not: i32, holds: impl Fn(&state::PartitionState) -> bool) -> Result<Partitions> {
+    /// Waits until `holds` is true for all partitions of `__consumer_offsets`, as seen by a node other than `excluded`.
+    /// Pass 0 to exclude no node.
+    fn until(&self, what: &str, excluded: i32, holds: impl Fn(&state::PartitionState) -> bool) -> Result<Partitions> {
         let since = Stopwatch::start();
-        let mut connection = self.connect_except(not)?;
+        let mut connection = self.connect_except(excluded)?;
         loop {
             self.run.no_fault()?;
             let found = state::partitions(&mut connection)?;
@@ -286,8 +288,8 @@ impl ClusterTest<'_> {
                 return Ok(found);
             }
             if since.left_of(TIMEOUT).is_none() {
-                let odd = found.into_iter().find(|((topic, _), it)| topic == OFFSETS.0 && !holds(it));
-                anyhow::bail!("timed out waiting until {what}; found {odd:?}");
+                let mismatch = found.into_iter().find(|((topic, _), it)| topic == OFFSETS.0 && !holds(it));
+                anyhow::bail!("timed out waiting until {what}; found {mismatch:?}");
             }
             pause::short();
         }

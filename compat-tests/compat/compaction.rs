@@ -42,7 +42,7 @@ fn same_workload(harness: &Harness, name: &str) -> Result<String> {
             difference(&expected.text, &actual.text)
         );
     }
-    Ok(format!("{} records match Kafka's after three passes; {files} files checked", actual.records))
+    Ok(format!("{} records match Kafka's after three cleaner passes; {files} files checked", actual.records))
 }
 
 fn same_transactions(harness: &Harness, name: &str) -> Result<String> {
@@ -51,7 +51,11 @@ fn same_transactions(harness: &Harness, name: &str) -> Result<String> {
         bail!("the records differ (-: Apache Kafka, +: broker under test)\n{}", difference(&expected, &actual));
     }
     let markers = actual.lines().filter(|line| line.contains("attributes 0x30") || line.contains("attributes 0x70"));
-    Ok(format!("{} lines match Kafka's after three passes; {} are markers", actual.lines().count(), markers.count()))
+    Ok(format!(
+        "{} lines match Kafka's after three cleaner passes; {} are transaction markers",
+        actual.lines().count(),
+        markers.count()
+    ))
 }
 
 /// Runs Apache Kafka's `LogCompactionTester`: it updates and deletes many keys and verifies the last value of each.
@@ -68,8 +72,9 @@ fn tester(harness: &Harness, name: &str) -> Result<String> {
         ensure!(output.contains("Data verification is completed"), "the tool did not verify the data:\n{output}");
         let produced =
             output.lines().find(|line| line.contains("rows of data produced")).context("row count missing")?;
-        let reduced = produced.rsplit_once('(').and_then(|(_, rest)| rest.split('.').next()?.parse::<u32>().ok());
-        ensure!(reduced >= Some(20), "too few records were removed: {produced}");
+        let percent_removed =
+            produced.rsplit_once('(').and_then(|(_, rest)| rest.split('.').next()?.parse::<u32>().ok());
+        ensure!(percent_removed >= Some(20), "too few records were removed: {produced}");
         target.ensure_running()?;
         Ok(produced.to_owned())
     })

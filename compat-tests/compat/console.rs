@@ -25,7 +25,7 @@ const RECORDS: u32 = 1_000_000;
 /// A producer id that no coordinator has given out.
 const PRODUCER_ID: i64 = 987_654;
 const GROUP: &str = "billing";
-/// Time limit for a member to join, and for the group to notice its death.
+/// Time limit for each polling or retry loop.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn entries() -> Vec<Entry> {
@@ -46,7 +46,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let brokers = cluster.addresses();
     prepare(&brokers, &folder)?;
     let console = metrics::addresses(&cluster)?.into_iter().next().context("no node has a console")?;
-    let worked = browse(&console, "work")?;
+    let timings = browse(&console, "work")?;
     // Split the 10,000 partitions over two topics. A single topic would need 10,001 metadata records, and the
     // controller writes at most 10,000 per request.
     for topic in ["wide-0", "wide-1"] {
@@ -54,7 +54,7 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         programs::ottla(&[&create[..], &["--bootstrap-server", &brokers]].concat(), b"")?.ok()?;
     }
     create_groups(&brokers, "wide-0")?;
-    Ok(format!("{worked}; {}", browse(&console, "wide")?))
+    Ok(format!("{timings}; {}", browse(&console, "wide")?))
 }
 
 /// Creates groups that each have committed offsets for five partitions.
@@ -71,14 +71,14 @@ fn create_groups(brokers: &str, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// Runs a part of the browser script, and returns the times that it prints.
+/// Runs a part of the browser script, and returns the timings that it prints.
 fn browse(console: &str, part: &str) -> Result<String> {
     let mut browser = Installed::Node("console").command()?;
     browser.arg(format!("http://{console}")).arg(part).args(std::env::var_os("OTTLA_SCREENSHOTS"));
     let output = browser.output()?;
-    let (done, failure) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "the browser script failed: {failure}\nits output until then: {done}");
-    Ok(done.lines().filter(|line| line.contains(" ms")).collect::<Vec<_>>().join("; "))
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    ensure!(output.status.success(), "the browser script failed: {stderr}\nits output until then: {stdout}");
+    Ok(stdout.lines().filter(|line| line.contains(" ms")).collect::<Vec<_>>().join("; "))
 }
 
 fn prepare(brokers: &str, folder: &Path) -> Result<()> {

@@ -54,7 +54,7 @@ fn with_image(harness: &Harness, name: &str, check: impl FnOnce(&Podman) -> Resu
         return Ok("NOT RUN: this check applies only to Ottla's image".to_owned());
     }
     if !rustix::process::geteuid().is_root() {
-        return Ok("NOT RUN: only root can make an image with files of another user".to_owned());
+        return Ok("NOT RUN: building the image needs root, to set the owner of its files".to_owned());
     }
     let podman = Podman::new(&harness.folder(name)?)?;
     if let Err(error) = podman.try_container() {

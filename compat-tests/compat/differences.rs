@@ -1,8 +1,8 @@
-//! Accepted differences between the outputs of Ottla and Apache Kafka, each with its reason. The list may only shrink.
+//! Accepted differences between the outputs of Ottla and Apache Kafka, each with its reason. Do not add entries.
 
 /// Lines that are removed from both outputs before the comparison.
 pub struct Difference {
-    /// Name of the check, or its first words.
+    /// Name of the check, or a prefix of that name.
     pub check: &'static str,
     /// Regular expression that matches the lines.
     pub line: &'static str,

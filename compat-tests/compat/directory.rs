@@ -28,36 +28,36 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     for (writer, reader) in pairs.iter().copied().filter(|_| ours != kafka) {
         // Apache Kafka's next release formats directories differently, so test that release too.
         // By default, one check per direction runs.
-        for (quorum, end) in [("dynamic", "SIGKILL"), ("static", "SIGTERM")] {
+        for (quorum, signal) in [("dynamic", "SIGKILL"), ("static", "SIGTERM")] {
             if options.all || quorum == "dynamic" {
-                let name = check_name(writer, reader, quorum, end);
+                let name = check_name(writer, reader, quorum, signal);
                 entries.push(Entry::isolated(format!("{name}, {}", Release::Next.version()), run));
             }
         }
     }
     for (writer, reader) in pairs {
         for quorum in ["dynamic", "static"] {
-            for end in ["SIGTERM", "SIGKILL"] {
+            for signal in ["SIGTERM", "SIGKILL"] {
                 // By default, each kind of quorum is tested with only one of the two signals.
-                if options.all || (quorum == "dynamic") == (end == "SIGKILL") {
-                    entries.push(Entry::isolated(check_name(writer, reader, quorum, end), run));
+                if options.all || (quorum == "dynamic") == (signal == "SIGKILL") {
+                    entries.push(Entry::isolated(check_name(writer, reader, quorum, signal), run));
                 }
             }
         }
-        for end in ["SIGTERM", "SIGKILL"] {
+        for signal in ["SIGTERM", "SIGKILL"] {
             // By default, each direction is tested with only one of the two signals.
-            if options.all || (writer == kafka) == (end == "SIGTERM") {
-                let name = format!("directory with groups {} to {} and back, {end}", writer.name(), reader.name());
+            if options.all || (writer == kafka) == (signal == "SIGTERM") {
+                let name = format!("directory with groups {} to {} and back, {signal}", writer.name(), reader.name());
                 entries.push(Entry::isolated(name, groups::run));
             }
-            let name = format!("directory with transactions {} to {} and back, {end}", writer.name(), reader.name());
+            let name = format!("directory with transactions {} to {} and back, {signal}", writer.name(), reader.name());
             entries.push(Entry::isolated(name, transactions::run));
         }
-        for end in ["SIGTERM", "SIGKILL"] {
+        for signal in ["SIGTERM", "SIGKILL"] {
             // A three-node Kafka cluster is slow, so by default run only one check per direction.
-            let by_default = (writer == kafka) == (end == "SIGKILL");
+            let by_default = (writer == kafka) == (signal == "SIGKILL");
             if options.all || by_default {
-                let name = format!("directory three {} to {} and back, {end}", writer.name(), reader.name());
+                let name = format!("directory three {} to {} and back, {signal}", writer.name(), reader.name());
                 entries.push(Entry::isolated(name, three::run));
             }
         }
@@ -65,8 +65,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     entries
 }
 
-fn check_name(writer: Kind, reader: Kind, quorum: &str, end: &str) -> String {
-    format!("directory {} to {} and back, {quorum} quorum, {end}", writer.name(), reader.name())
+fn check_name(writer: Kind, reader: Kind, quorum: &str, signal: &str) -> String {
+    format!("directory {} to {} and back, {quorum} quorum, {signal}", writer.name(), reader.name())
 }
 
 fn run(harness: &Harness, name: &str) -> Result<String> {
@@ -74,12 +74,12 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let (writer, reader) = writer_and_reader(name);
     let quorum = if words.contains(&"dynamic") { Quorum::Dynamic } else { Quorum::Static };
     let clean = words.contains(&"SIGTERM");
-    let end = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
+    let stop_or_kill = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
     let release = Release::of(name);
     let layout = Layout { quorum, dirs: 2, release, ..Layout::default() };
     let node_id = layout.node_id;
     let state_of = |broker: &Broker| state::state(&harness.tools, &broker.address(), node_id);
-    let files = |kind: Kind, node: &Node| {
+    let check_files = |kind: Kind, node: &Node| {
         // Apache Kafka 4.4.0 leaves the indexes of its metadata log preallocated even after a clean shutdown, so
         // check its files as if it had crashed.
         let clean = clean && (kind == Kind::Ottla || release == Release::Judge);
@@ -89,20 +89,20 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let broker = Broker::start(writer, &harness.folder(name)?, layout)?;
     write_first(harness, &broker, clean)?;
     let written = state_of(&broker)?;
-    let node = end(broker)?;
-    let mut read = files(writer, &node)?;
+    let node = stop_or_kill(broker)?;
+    let mut files_read = check_files(writer, &node)?;
 
     let broker = node.start(reader)?;
     same(&written, &state_of(&broker)?, "after the first exchange")?;
     write_more(harness, &broker, clean)?;
     let written = state_of(&broker)?;
-    let node = end(broker)?;
-    read += files(reader, &node)?;
+    let node = stop_or_kill(broker)?;
+    files_read += check_files(reader, &node)?;
 
     let broker = node.start(writer)?;
     same(&written, &state_of(&broker)?, "after the second exchange")?;
     broker.stop()?;
-    Ok(format!("{} lines of state matched; read {read} files", written.lines().count()))
+    Ok(format!("{} lines of state matched; read {files_read} files", written.lines().count()))
 }
 
 /// Returns the writer and the reader of a check: the words before and after `to` in its name.
@@ -114,7 +114,7 @@ fn writer_and_reader(name: &str) -> (Kind, Kind) {
 
 /// Writes the initial data. It covers topics with and without configs, every codec, keys, headers, tombstones, an
 /// idempotent Java producer, several segments and a deleted topic. DeleteRecords is sent only if the shutdown will be
-/// clean. Apache Kafka checkpoints log start offsets once a minute, so a kill could undo the deletion.
+/// clean: Apache Kafka checkpoints log start offsets once a minute, so a kill could undo the deletion.
 fn write_first(harness: &Harness, broker: &Broker, clean: bool) -> Result<()> {
     let node_id = broker.node().layout().node_id.to_string();
     create(harness, broker, "plain", &["--partitions", "3"])?;

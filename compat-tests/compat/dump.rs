@@ -10,7 +10,7 @@ use crate::kit::dump_log::{self, Compacted};
 /// Checks logs, snapshots and the metadata log, and returns the number of files. Indexes are checked only after a clean
 /// shutdown, because both Ottla and Kafka preallocate them while running. A partition may have offset gaps if a cleaner
 /// checkpoint shows that it was compacted.
-pub fn dump(tools: &Tools, log_dirs: &[PathBuf], clean: bool) -> Result<usize> {
+pub fn dump(tools: &Tools, log_dirs: &[PathBuf], is_clean_shutdown: bool) -> Result<usize> {
     let (mut logs, mut indexes, mut metadata) = (Vec::new(), Vec::new(), Vec::new());
     for dir in log_dirs {
         for file in files(dir)? {
@@ -18,7 +18,7 @@ pub fn dump(tools: &Tools, log_dirs: &[PathBuf], clean: bool) -> Result<usize> {
             match file.rsplit('.').next() {
                 Some("log" | "checkpoint") if is_metadata => metadata.push(file),
                 Some("log" | "snapshot" | "txnindex") => logs.push(file),
-                Some("index" | "timeindex") if clean => indexes.push(file),
+                Some("index" | "timeindex") if is_clean_shutdown => indexes.push(file),
                 _ => {}
             }
         }

@@ -37,9 +37,9 @@ fn layout() -> Layout {
 /// # Errors
 /// Returns an error on a timeout, or if `holds` fails.
 fn until(what: &str, mut holds: impl FnMut() -> Result<bool>, seen: impl Fn() -> String) -> Result<()> {
-    let since = Stopwatch::start();
+    let stopwatch = Stopwatch::start();
     while !holds()? {
-        if since.left_of(TIMEOUT).is_none() {
+        if stopwatch.left_of(TIMEOUT).is_none() {
             bail!("timed out waiting until {what}; found {}", seen());
         }
         crate::pause::short();

@@ -18,6 +18,7 @@ pub struct Harness {
     scratch: Scratch,
     judged: OnceLock<Result<Target, String>>,
     reference: OnceLock<Result<Target, String>>,
+    /// The targets started by `with_broker` and `with_cluster`, by name.
     dedicated: Mutex<BTreeMap<&'static str, Arc<Started>>>,
     folders: AtomicU32,
 }

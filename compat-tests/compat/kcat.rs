@@ -73,7 +73,7 @@ fn nulls_and_tombstones(harness: &Harness, _: &str) -> Result<String> {
     Ok(String::new())
 }
 
-/// Produces the largest records that the defaults allow, one per batch, and reads them with small fetches too.
+/// Produces records just below the default size limit of 1 MB, one per batch, and reads them with small fetches too.
 fn large(harness: &Harness, name: &str) -> Result<String> {
     let address = &harness.judged()?.address;
     let folder = harness.folder(name)?;
@@ -92,13 +92,13 @@ fn large(harness: &Harness, name: &str) -> Result<String> {
     }
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     kcat(address, &args, b"")?.ok()?;
-    for small in ["fetch.message.max.bytes=1000000", "fetch.message.max.bytes=1"] {
+    for limit in ["fetch.message.max.bytes=1000000", "fetch.message.max.bytes=1"] {
         let text =
-            kcat(address, &["-C", "-e", "-q", "-t", "k-large", "-p", "1", "-X", small, "-f", "%o %S %s\\n"], b"")?
+            kcat(address, &["-C", "-e", "-q", "-t", "k-large", "-p", "1", "-X", limit, "-f", "%o %S %s\\n"], b"")?
                 .ok()?;
         if text != expected {
             let at = text.bytes().zip(expected.bytes()).take_while(|(read, written)| read == written).count();
-            bail!("{small}: the output differs at byte {at}: got {} bytes, expected {}", text.len(), expected.len());
+            bail!("{limit}: the output differs at byte {at}: got {} bytes, expected {}", text.len(), expected.len());
         }
     }
     Ok(String::new())

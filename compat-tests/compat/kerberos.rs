@@ -29,10 +29,10 @@ struct Clients {
 }
 
 impl Clients {
-    fn run(&self, main: &str, login: &Path, args: &[&str]) -> Result<Output> {
+    fn run(&self, class: &str, login: &Path, args: &[&str]) -> Result<Output> {
         let login = login.display().to_string();
         let common = ["--bootstrap-server", &self.address, "--command-config", &login];
-        self.tools.run(&format!("org.apache.kafka.tools.{main}"), &[&common[..], args].concat())
+        self.tools.run(&format!("org.apache.kafka.tools.{class}"), &[&common[..], args].concat())
     }
 
     /// Writes the properties of a client that logs in as `principal` and uses `service` as the broker's service name.
@@ -51,12 +51,12 @@ impl Clients {
 fn logins(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
     let kdc = Kdc::start(&folder.join("kdc"))?;
-    let keytab = kdc.add("kafka/localhost")?;
+    let broker_keytab = kdc.add("kafka/localhost")?;
     let port = port::free()?;
     let layout = Layout { environment: kdc.environment(), ..Layout::default() }
         .with_listener("TICKETS", "SASL_PLAINTEXT", port)
         .with("listener.name.tickets.sasl.enabled.mechanisms", "GSSAPI")
-        .with("listener.name.tickets.gssapi.sasl.jaas.config", &login_module("kafka/localhost", &keytab))
+        .with("listener.name.tickets.gssapi.sasl.jaas.config", &login_module("kafka/localhost", &broker_keytab))
         .with("sasl.kerberos.service.name", "kafka")
         .with("sasl.kerberos.principal.to.local.rules", "RULE:[1:$1@$0](al.*@EXAMPLE.COM)s/@.*///U,RULE:[2:$1]")
         .with("connections.max.reauth.ms", "2000")
@@ -80,8 +80,8 @@ fn logins(harness: &Harness, name: &str) -> Result<String> {
     ensure!(refused.status != 0, "bob was accepted, although no principal mapping rule matches that name");
     // Log in with a ticket for a different service. This must fail, since the broker cannot decrypt the ticket.
     kdc.add("other/localhost")?;
-    let wrong = clients.login("alice", &keytab, "other")?;
-    let refused = clients.run("TopicCommand", &wrong, &["--list"])?;
+    let wrong_service = clients.login("alice", &keytab, "other")?;
+    let refused = clients.run("TopicCommand", &wrong_service, &["--list"])?;
     let reason = "due to invalid credentials with SASL mechanism GSSAPI";
     ensure!(refused.status != 0 && refused.stderr.contains(reason), "expected a credentials error: {refused:?}");
     broker.stop()?;

@@ -12,7 +12,7 @@ use crate::kit::{Kind, Stopwatch};
 use crate::pause;
 use crate::rng::Rng;
 
-/// Time between two kills.
+/// Time to wait before each kill.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a killed node stays down: about the startup time of a JVM. If a node is back immediately, librdkafka
@@ -24,33 +24,33 @@ const OUTAGE: Duration = Duration::from_secs(3);
 /// # Errors
 /// A node does not start.
 pub fn start(kind: Kind, dir: &Path) -> Result<Nodes> {
-    let keys = [
+    let settings = [
         ("transaction.state.log.replication.factor", "3"),
         ("transaction.state.log.min.isr", "2"),
         ("auto.create.topics.enable", "true"),
     ];
-    let mut nodes = Nodes::new(kind, dir, &keys)?;
+    let mut nodes = Nodes::new(kind, dir, &settings)?;
     nodes.start(&nodes.ids())?;
     Ok(nodes)
 }
 
-/// Kills and restarts a random node every 10 seconds until `work` ends. Returns the result of `work` and the number of
-/// kills.
+/// Repeatedly waits 10 seconds, then kills and restarts a random node, until `work` ends. Returns the result of `work`
+/// and the number of kills.
 ///
 /// # Errors
 /// `work` fails, or a node panics or does not restart.
 pub fn during<T: Send>(nodes: &mut Nodes, work: impl FnOnce() -> Result<T> + Send) -> Result<(T, usize)> {
-    let (ended, wait) = channel::<()>();
+    let (sender, receiver) = channel::<()>();
     let mut rng = Rng::new(now_ms());
     let (result, kills) = std::thread::scope(|scope| {
         let work = scope.spawn(move || {
             // Hold the sender until `work` returns or panics. Dropping the sender ends the kill loop below.
-            let _ended = ended;
+            let _sender = sender;
             work()
         });
         let mut kills = 0;
         let mut result = Ok(());
-        while result.is_ok() && wait.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        while result.is_ok() && receiver.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
             kills += 1;
             result = kill_one(nodes, &mut rng);
         }

@@ -38,8 +38,8 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let consume = ["--topic", TOPIC, "--group", GROUP, "--from-beginning", "--max-messages", "220"];
     tool("org.apache.kafka.tools.consumer.ConsoleConsumer", &consume)?;
 
-    let groups = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
-    let expected = lags(&tool(groups, &["--describe", "--group", GROUP])?);
+    let group_command = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
+    let expected = lags(&tool(group_command, &["--describe", "--group", GROUP])?);
     ensure!(expected.values().sum::<i64>() == 80, "the lags do not add up to 80: {expected:?}");
     for (partition, lag) in &expected {
         let labels = format!("{{consumergroup=\"{GROUP}\",topic=\"{TOPIC}\",partition=\"{partition}\"}}");
@@ -64,7 +64,7 @@ fn lags(output: &str) -> BTreeMap<i32, i64> {
     rows.collect()
 }
 
-/// Waits until the metrics of a node contain this text.
+/// Waits until the metrics of any node contain this text.
 fn wait_for(cluster: &Cluster, text: &str) -> Result<()> {
     let since = Stopwatch::start();
     while !pages(cluster)?.concat().contains(text) {

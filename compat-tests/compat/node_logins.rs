@@ -68,26 +68,26 @@ fn replicate(
         .with("sasl.enabled.mechanisms", mechanism)
         .with("sasl.mechanism.inter.broker.protocol", mechanism)
         .with("sasl.mechanism.controller.protocol", mechanism);
-    let mut client = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\n");
+    let mut client_config = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\n");
     for (key, value) in logins {
         for listener in ["nodes", "controller"] {
             layout = layout.with(&format!("listener.name.{listener}.{}.{key}", mechanism.to_lowercase()), value);
         }
-        client += &format!("{key}={value}\n");
+        client_config += &format!("{key}={value}\n");
     }
     for (key, value) in common {
         layout = layout.with(key, value);
-        client += &format!("{key}={value}\n");
+        client_config += &format!("{key}={value}\n");
     }
     let folder = harness.folder(name)?;
     let cluster = Cluster::start(harness.options.against, &folder, &layout)?;
-    let login = folder.join("client.properties");
-    std::fs::write(&login, client)?;
+    let config_file = folder.join("client.properties");
+    std::fs::write(&config_file, client_config)?;
     let port = cluster.nodes().first().and_then(|node| node.layout().listeners.first()).context("no listener")?.port;
-    let (address, login) = (format!("localhost:{port}"), login.display().to_string());
+    let (address, config_file) = (format!("localhost:{port}"), config_file.display().to_string());
     let tools = Tools::with_environment(&layout.environment)?;
     let run = |tool: &str, args: &[&str]| {
-        let args = [&["--bootstrap-server", &address, "--command-config", &login], args].concat();
+        let args = [&["--bootstrap-server", &address, "--command-config", &config_file], args].concat();
         tools.run(&format!("org.apache.kafka.tools.{tool}"), &args)?.ok()
     };
     run("TopicCommand", &["--create", "--topic", "t", "--partitions", "6"])?;

@@ -8,11 +8,13 @@ use crate::kit::Kind;
 pub struct Options {
     /// Name filters: a check runs only if its name contains one of them. An empty list matches every name.
     pub names: Vec<String>,
+    /// The broker under test: Ottla or Apache Kafka.
     pub against: Kind,
     /// Address of a running broker to test, instead of starting one.
     pub address: Option<String>,
     /// Runs the slow checks too.
     pub all: bool,
+    /// Lists the checks instead of running them.
     pub list: bool,
     /// Prints each step's response or tool output, even if it matches Apache Kafka's.
     pub show: bool,

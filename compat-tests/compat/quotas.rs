@@ -31,27 +31,28 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
             set_quotas(&mut connection, client_id)?;
         }
         // Fill partition 1 for the consumers, using a client id without a quota. The producers write to partition 0.
-        let stored = produce(&mut connection, "judge", (TOPIC, 1), |produced| produced < 5 * QUOTA as usize)?;
-        ensure!(stored.1 < Duration::from_secs(4), "a client without a quota is throttled");
+        let (_, fill_time) = produce(&mut connection, "judge", (TOPIC, 1), |produced| produced < 5 * QUOTA as usize)?;
+        ensure!(fill_time < Duration::from_secs(4), "a client without a quota should not be throttled");
 
         let time = WINDOW * windows;
         let producer = |client_id| {
-            let since = Stopwatch::start();
-            produce(&mut Connection::open(address)?, client_id, (TOPIC, 0), |_| since.left_of(time).is_some())
+            let stopwatch = Stopwatch::start();
+            produce(&mut Connection::open(address)?, client_id, (TOPIC, 0), |_| stopwatch.left_of(time).is_some())
         };
         let consumer = |client_id| consume(&mut Connection::open(address)?, client_id, time);
-        let rates = std::thread::scope(|scope| {
+        let results = std::thread::scope(|scope| {
             let running = [
                 ("a producer", scope.spawn(|| producer("prod1"))),
                 ("a consumer", scope.spawn(|| consumer("cons1"))),
-                ("a producer with a consumer", scope.spawn(|| producer("both1"))),
-                ("a consumer with a producer", scope.spawn(|| consumer("both1"))),
+                ("a producer with a shared client id", scope.spawn(|| producer("both1"))),
+                ("a consumer with a shared client id", scope.spawn(|| consumer("both1"))),
             ];
             running.map(|(who, thread)| (who, thread.join()))
         });
         let mut report = Vec::new();
-        for (who, rate) in rates {
-            let (bytes, _) = rate.map_err(|_| anyhow!("{who} panicked"))?.with_context(|| format!("{name}: {who}"))?;
+        for (who, result) in results {
+            let (bytes, _) =
+                result.map_err(|_| anyhow!("{who} panicked"))?.with_context(|| format!("{name}: {who}"))?;
             let share = bytes as f64 / (time.as_secs_f64() * f64::from(QUOTA));
             ensure!((share - 1.0).abs() <= TOLERANCE, "{who} used {:.1} % of its quota", share * 100.0);
             report.push(format!("{who} used {:.1} % of its quota", share * 100.0));
@@ -62,11 +63,11 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
 
 /// Fetches the same records repeatedly for `time`. Returns the bytes fetched and the elapsed time.
 fn consume(connection: &mut Connection, client_id: &str, time: Duration) -> Result<(usize, Duration)> {
-    let (since, mut bytes, mut next) = (Stopwatch::start(), 0, 0);
-    while since.left_of(time).is_some() {
+    let (stopwatch, mut bytes, mut next) = (Stopwatch::start(), 0, 0);
+    while stopwatch.left_of(time).is_some() {
         let mut frame = frames::fetch(TOPIC, &[(1, next)], BATCH as i32, 0)?;
         frame.get_mut(CLIENT_ID).context("the frame should contain a client id")?.copy_from_slice(client_id.as_bytes());
-        // A throttled response has no partitions, so it skips this loop and the same offset is fetched again.
+        // A throttled response has no partitions, so `next` does not advance and the same offset is fetched again.
         for (_, high_watermark, records) in frames::decode_fetch(connection.exchange(frame)?)? {
             bytes += records.len();
             next += split_batches(&records).count() as i64;
@@ -75,5 +76,5 @@ fn consume(connection: &mut Connection, client_id: &str, time: Duration) -> Resu
             }
         }
     }
-    Ok((bytes, since.elapsed()))
+    Ok((bytes, stopwatch.elapsed()))
 }

@@ -1,6 +1,6 @@
-//! Runs ReplicaVerificationTool, which fetches all replicas and compares them. Records are produced to three nodes
-//! while one is killed and restarted, and then another is stopped and restarted. Afterwards the replicas must agree.
-//! The tool must also detect a batch that was altered on one replica.
+//! Runs ReplicaVerificationTool, which fetches all replicas and compares them. Records are produced to three nodes:
+//! first with all of them up, then with one killed, then with another stopped. Once all are back in sync, the replicas
+//! must agree. The tool must also detect a batch that was altered on one replica.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -60,17 +60,17 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     test.load("while one is stopped")?;
     test.cluster.start_again(a)?;
     test.all_in_sync()?;
-    let equal = test.check_equal()?;
+    let summary = test.check_equal()?;
 
-    let at = test.corrupt_first_batch(b)?;
+    let offset = test.corrupt_first_batch(b)?;
     let lines = test.verify(|line| line.contains(": partition "))?;
     let line = lines.last().context("the tool printed nothing")?;
-    let partition = format!("partition {}-0 has unmatched checksum at offset {at};", WIDE.0);
+    let expected = format!("partition {}-0 has unmatched checksum at offset {offset};", WIDE.0);
     ensure!(
-        line.contains(&partition) && line.contains(&format!("replica {b}'s")),
+        line.contains(&expected) && line.contains(&format!("replica {b}'s")),
         "the tool did not report the altered batch; it printed: {line}"
     );
-    Ok(format!("{equal}; a changed batch of one replica is detected"))
+    Ok(format!("{summary}; a changed batch of one replica is detected"))
 }
 
 /// Three nodes, and the file with the tool's output.
@@ -115,10 +115,10 @@ impl ReplicaTest<'_> {
     /// difference.
     fn check_equal(&self) -> Result<String> {
         let lines = self.verify(|line| line.contains(": max lag is 0 for "))?;
-        let odd = lines
+        let unexpected = lines
             .iter()
             .find(|line| !line.contains("verification process is started") && !line.contains(": max lag is "));
-        ensure!(odd.is_none(), "replicas differ: {}", odd.map_or("", String::as_str));
+        ensure!(unexpected.is_none(), "replicas differ: {}", unexpected.map_or("", String::as_str));
         let count = WIDE.1 + PAIRS.1 + OFFSETS.1;
         let last = lines.last().context("the tool printed nothing")?;
         ensure!(
@@ -133,9 +133,9 @@ impl ReplicaTest<'_> {
     ///
     /// The tool's threads write to maps that are not thread-safe, so a response is sometimes lost. In that case the
     /// tool is run again.
-    fn verify(&self, ends: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+    fn verify(&self, is_last_line: impl Fn(&str) -> bool) -> Result<Vec<String>> {
         for _ in 0..ATTEMPTS {
-            if let Some(lines) = self.verify_once(&ends)? {
+            if let Some(lines) = self.verify_once(&is_last_line)? {
                 return Ok(lines);
             }
         }
@@ -143,7 +143,7 @@ impl ReplicaTest<'_> {
     }
 
     /// Returns `None` if the tool lost a replica's response.
-    fn verify_once(&self, ends: impl Fn(&str) -> bool) -> Result<Option<Vec<String>>> {
+    fn verify_once(&self, is_last_line: impl Fn(&str) -> bool) -> Result<Option<Vec<String>>> {
         // Run the tool in a separate JVM, because its threads outlive its main method. With -ea it asserts that every
         // replica has responded for every partition.
         let mut java = jars::ensure()?.java(256, "ERROR");
@@ -160,7 +160,7 @@ impl ReplicaTest<'_> {
             // Skip a last line without a newline, because the tool may still be writing it.
             for line in text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')) {
                 lines.push(line.to_owned());
-                if ends(line) {
+                if is_last_line(line) {
                     return Ok(Some(lines));
                 }
                 if line.contains("AssertionError: fetched ") {
@@ -173,8 +173,8 @@ impl ReplicaTest<'_> {
         }
     }
 
-    /// Changes a byte of the first batch in this node's replica while the node is down. The CRC is updated to match, so
-    /// only a comparison of replicas can detect the change. Returns the batch's last offset.
+    /// Stops node `id`, changes a byte of the first batch in its replica, and restarts it. The CRC is updated to match,
+    /// so only a comparison of replicas can detect the change. Returns the batch's last offset.
     fn corrupt_first_batch(&mut self, id: i32) -> Result<i64> {
         let node = self.cluster.broker(id)?.node().clone();
         self.cluster.stop(id)?;

@@ -35,15 +35,15 @@ pub type Versions = BTreeMap<i16, (i16, i16)>;
 /// version with both.
 fn run(harness: &Harness, _: &str) -> Result<String> {
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);
-    let mut faults = Vec::new();
+    let mut mismatches = Vec::new();
     for (key, range) in &ours {
         match theirs.get(key) {
             Some(expected) if expected == range => {}
-            other => faults.push(format!("API {key}: {range:?}, Apache Kafka has {other:?}")),
+            other => mismatches.push(format!("API {key}: {range:?}, Apache Kafka has {other:?}")),
         }
     }
-    if !faults.is_empty() {
-        bail!("{}", faults.join("\n"));
+    if !mismatches.is_empty() {
+        bail!("{}", mismatches.join("\n"));
     }
     let schemas = Schemas::kafka()?;
     if harness.options.page && harness.judges_ottla() {
@@ -86,10 +86,10 @@ fn versions_command(harness: &Harness, _: &str) -> Result<String> {
     };
     let (ours, theirs) = (lines(harness.judged()?)?, lines(harness.reference()?)?);
     // Skip the first line: it contains the broker's address, which always differs.
-    let faults: Vec<&String> =
+    let mismatches: Vec<&String> =
         ours.iter().skip(1).filter(|line| !line.contains("UNSUPPORTED") && !theirs.contains(line)).collect();
-    if !faults.is_empty() || ours.len() < 10 {
-        bail!("the output is too short, or has lines that are not printed for Apache Kafka: {faults:#?}");
+    if !mismatches.is_empty() || ours.len() < 10 {
+        bail!("the output is too short, or has lines that are not printed for Apache Kafka: {mismatches:#?}");
     }
     let absent = ours.iter().filter(|line| line.contains("UNSUPPORTED"));
     let absent: Vec<&str> = absent.filter_map(|line| line.split('(').next()).collect();

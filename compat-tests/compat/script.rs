@@ -33,12 +33,12 @@ const ATTEMPTS: usize = 6;
 /// pause of Apache Kafka.
 const RETRY_TIME: Duration = Duration::from_secs(10);
 
-/// Runs the script line by line on the broker under test (`judged`) and on Apache Kafka (`reference`). Reports every
+/// Runs the script line by line on the broker under test (`tested`) and on Apache Kafka (`reference`). Reports every
 /// output that differs.
 #[expect(clippy::print_stdout, reason = "--show is for the person at the terminal")]
-pub fn compare(harness: &Harness, name: &str, script: &str, judged: &Target, reference: &Target) -> Result<String> {
+pub fn compare(harness: &Harness, name: &str, script: &str, tested: &Target, reference: &Target) -> Result<String> {
     let lines: Vec<&str> = script.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#')).collect();
-    let judged = ScriptRunner::new(&harness.tools, judged, harness.folder(name)?);
+    let tested = ScriptRunner::new(&harness.tools, tested, harness.folder(name)?);
     let reference = ScriptRunner::new(&harness.tools, reference, harness.folder(name)?);
     let ignored = ignored_lines(name)?;
     let mut faults = Vec::new();
@@ -49,7 +49,7 @@ pub fn compare(harness: &Harness, name: &str, script: &str, judged: &Target, ref
             attempts += 1;
             let (ours, theirs) = std::thread::scope(|scope| {
                 let theirs = scope.spawn(|| reference.output(line, &ignored));
-                (judged.output(line, &ignored), theirs.join())
+                (tested.output(line, &ignored), theirs.join())
             });
             let Ok(theirs) = theirs else { bail!("the thread that ran `{line}` against Apache Kafka panicked") };
             let (ours, theirs) = (ours?, theirs?);

@@ -40,7 +40,8 @@ const TRANSACTIONS: &[(&str, &str)] = &[
 const ACLS: &[(&str, &str)] =
     &[("tools acls", include_str!("../scripts/acls.txt")), ("ottla acl", include_str!("../scripts/ottla-acl.txt"))];
 
-/// Sets of scripts. Each set runs in order on its own pair of three-node clusters.
+/// Sets of scripts. The scripts of a set run in order. Each set gets two three-node clusters: one of the broker under
+/// test and one of Apache Kafka.
 const CLUSTER: &[(&str, &[&str])] = &[
     (
         "tools cluster",

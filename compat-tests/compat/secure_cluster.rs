@@ -40,10 +40,10 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     layout.users.push("SCRAM-SHA-512=[name=node,password=secret]".to_owned());
     let mut cluster = Cluster::start(harness.options.against, &folder.join("nodes"), &layout)?;
 
-    let client = folder.join("client.properties");
+    let client_config = folder.join("client.properties");
     let authority_file = folder.join("ca.pem");
     std::fs::write(
-        &client,
+        &client_config,
         format!(
             "security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location={}\n\
              sasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule \
@@ -56,8 +56,8 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         .iter()
         .flat_map(|node| node.layout().listeners.iter().map(|listener| format!("localhost:{}", listener.port)))
         .collect();
-    let (addresses, client) = (addresses.join(","), client.display().to_string());
-    let common = ["--bootstrap-server", &addresses, "--command-config", &client];
+    let (addresses, client_config) = (addresses.join(","), client_config.display().to_string());
+    let common = ["--bootstrap-server", &addresses, "--command-config", &client_config];
     let run = |tool: &str, args: &[&str]| {
         harness.tools.run(&format!("org.apache.kafka.tools.{tool}"), &[&common[..], args].concat())?.ok()
     };

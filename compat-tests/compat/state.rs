@@ -4,7 +4,8 @@ use anyhow::Result;
 
 use crate::kit::{Tools, programs};
 
-/// Returns the state of all user topics. Sends several requests per topic, so use it only on a broker with few topics.
+/// Returns the state of all user topics, and the dynamic broker configs. Runs several tools per topic, so use it only
+/// on a broker with few topics.
 pub fn state(tools: &Tools, address: &str, node_id: i32) -> Result<String> {
     let run = |main: &str, args: &[&str]| -> Result<String> {
         let mut words = vec!["--bootstrap-server", address];

@@ -1,4 +1,4 @@
-//! Runs the test suites of other projects' clients against the broker.
+//! Runs the test suites of third-party client libraries against the broker.
 
 mod kgo;
 mod librdkafka;
@@ -164,7 +164,7 @@ fn list_is_complete(_: &Harness, name: &str) -> Result<String> {
 fn run(harness: &Harness, name: &str) -> Result<String> {
     let (suite, check_name) = find(name)?;
     let rows: Vec<Row> = rows(suite)?.into_iter().filter(|row| suite.check(row.test) == check_name).collect();
-    let (broker, layout) = suite.broker(check_name);
+    let (layout_name, layout) = suite.broker(check_name);
     let limit = rows.iter().filter(|row| is_selected(row, &harness.options)).map(|row| row.limit).sum();
     let folder = harness.folder(name)?;
     let check = |target: &Target| {
@@ -177,26 +177,26 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
                 .filter_map(|row| unexpected_outcome(row, outcomes.get(row.test), against, suite.path()))
                 .collect()
         };
-        let mut seen = faults(&suite.run(&check_run)?);
+        let mut failures = faults(&suite.run(&check_run)?);
         let racy = rows.iter().any(Row::is_racy);
-        let again = racy && !seen.is_empty();
-        if again {
+        let retry = racy && !failures.is_empty();
+        if retry {
             delete_topics(&target.address, &rows)?;
             check_run.folder = harness.folder(name)?;
-            seen = faults(&suite.run(&check_run)?);
+            failures = faults(&suite.run(&check_run)?);
         }
-        seen.extend(target.ensure_running().err().map(|error| format!("{error:#}")));
-        if !seen.is_empty() {
-            bail!("{}\n{}", seen.join("\n"), check_run.last_output());
+        failures.extend(target.ensure_running().err().map(|error| format!("{error:#}")));
+        if !failures.is_empty() {
+            bail!("{}\n{}", failures.join("\n"), check_run.last_output());
         }
-        let waiting = rows.iter().filter(|row| against == Kind::Ottla && row.verdict == Verdict::NotYet);
-        let waiting = waiting.map(|row| format!("not yet: {} ({})", row.test, row.reason));
-        let remarks: Vec<String> = again.then(|| "passed on a retry".to_owned()).into_iter().chain(waiting).collect();
+        let not_yet = rows.iter().filter(|row| against == Kind::Ottla && row.verdict == Verdict::NotYet);
+        let not_yet = not_yet.map(|row| format!("not yet: {} ({})", row.test, row.reason));
+        let remarks: Vec<String> = retry.then(|| "passed on a retry".to_owned()).into_iter().chain(not_yet).collect();
         Ok(remarks.join(", "))
     };
     match suite.needs_cluster() {
-        true => harness.with_cluster(broker, &layout, check),
-        false => harness.with_broker(broker, layout, check),
+        true => harness.with_cluster(layout_name, &layout, check),
+        false => harness.with_broker(layout_name, layout, check),
     }
 }
 
@@ -224,8 +224,8 @@ fn delete_topics(address: &str, rows: &[Row]) -> Result<()> {
     let mut connection = Connection::open(address)?;
     let names: Vec<&str> = rows.iter().filter_map(|row| row.test.split_once('_')).map(|(_, name)| name).collect();
     let topics: BTreeSet<String> = state::partitions(&mut connection)?.into_keys().map(|(topic, _)| topic).collect();
-    let remaining = topics.iter().filter(|topic| names.iter().any(|name| topic.contains(name)));
-    remaining.into_iter().try_for_each(|topic| admin::delete(&mut connection, topic))
+    let leftovers = topics.iter().filter(|topic| names.iter().any(|name| topic.contains(name)));
+    leftovers.into_iter().try_for_each(|topic| admin::delete(&mut connection, topic))
 }
 
 /// Returns an error message if a test's outcome is not the one that its `row` expects.

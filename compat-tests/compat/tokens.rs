@@ -28,36 +28,36 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
         let common = ["--bootstrap-server", &secure.address, "--command-config", &login];
         harness.tools.run(&format!("org.apache.kafka.tools.{main}"), &[&common[..], args].concat())
     };
-    let tokens = |login: &Path, args: &[&str]| run("DelegationTokenCommand", login, args);
+    let token_command = |login: &Path, args: &[&str]| run("DelegationTokenCommand", login, args);
     let alice = write_login(&secure, "PLAIN", "plain.Plain", "username=\"alice\" password=\"secret\"")?;
 
     let create = ["--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob"];
-    let created = tokens(&alice, &create)?.ok()?;
+    let created = token_command(&alice, &create)?.ok()?;
     let row = created.lines().find(|line| line.contains("User:alice"));
     let row = row.with_context(|| format!("the tool printed no token\n{created}"))?;
     let mut words = row.split_whitespace();
     let (id, hmac) = words.next().zip(words.next()).context("the token's row lacks the id or the HMAC")?;
 
     let credentials = format!("username=\"{id}\" password=\"{hmac}\" tokenauth=\"true\"");
-    let token = write_login(&secure, "SCRAM-SHA-512", "scram.Scram", &credentials)?;
-    run("TopicCommand", &token, &["--create", "--topic", "by-token"])?.ok()?;
-    let refused = tokens(&token, &create)?;
+    let token_login = write_login(&secure, "SCRAM-SHA-512", "scram.Scram", &credentials)?;
+    run("TopicCommand", &token_login, &["--create", "--topic", "by-token"])?.ok()?;
+    let refused = token_command(&token_login, &create)?;
     let reason = "Delegation Token requests are not allowed";
     ensure!(
         refused.status != 0 && refused.stderr.contains(reason),
         "creating a token with a token login did not fail with the expected error: {refused:?}"
     );
 
-    tokens(&alice, &["--renew", "--renew-time-period", "3600000", "--hmac", hmac])?.ok()?;
-    run("TopicCommand", &token, &["--describe", "--topic", "by-token"])?.ok()?;
-    tokens(&alice, &["--expire", "--expiry-time-period", "-1", "--hmac", hmac])?.ok()?;
-    let refused = run("TopicCommand", &token, &["--list"])?;
+    token_command(&alice, &["--renew", "--renew-time-period", "3600000", "--hmac", hmac])?.ok()?;
+    run("TopicCommand", &token_login, &["--describe", "--topic", "by-token"])?.ok()?;
+    token_command(&alice, &["--expire", "--expiry-time-period", "-1", "--hmac", hmac])?.ok()?;
+    let refused = run("TopicCommand", &token_login, &["--list"])?;
     let reason = "SaslAuthenticationException";
     ensure!(
         refused.status != 0 && refused.stderr.contains(reason),
         "no login error for the expired token: {refused:?}"
     );
-    let described = tokens(&alice, &["--describe", "--owner-principal", "User:alice"])?.ok()?;
+    let described = token_command(&alice, &["--describe", "--owner-principal", "User:alice"])?.ok()?;
     ensure!(!described.contains(id), "the expired token is still listed\n{described}");
     run_ottla(&secure.address, &alice)?;
     broker.stop()?;
@@ -78,7 +78,7 @@ fn run_ottla(address: &str, login: &Path) -> Result<()> {
     let wait_until = |is_listed: bool| -> Result<()> {
         let since = Stopwatch::start();
         while ottla(&["list"])?.contains("User:bob") != is_listed {
-            ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting for the token list (listed: {})", !is_listed);
+            ensure!(since.left_of(TIMEOUT).is_some(), "timed out waiting for a change (token listed: {})", !is_listed);
         }
         Ok(())
     };

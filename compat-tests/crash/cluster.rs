@@ -83,7 +83,7 @@ struct Cluster<'a> {
 pub struct Plan {
     pub kind: Kind,
     pub rounds: u64,
-    /// Kind of failure; `None` runs all kinds in turn.
+    /// Kind of failure; `None` injects several kinds in turn (see `run_all`).
     pub act: Option<Act>,
     /// Runs transactions alongside the other load, and verifies their history.
     pub transactions: bool,
@@ -91,8 +91,8 @@ pub struct Plan {
     pub keys: Vec<(String, String)>,
 }
 
-/// Runs all kinds of failures. Network cuts and full disks need nodes with a different setup, and so run on clusters of
-/// their own.
+/// Injects the kind of failure in `plan.act`. If that is `None`, injects those in `Act::TURNS`, then network cuts, then
+/// a full disk (skipped with transactions). The last two need a different node setup, so each gets its own cluster.
 ///
 /// # Errors
 /// The same as for [`run_rounds`].
@@ -213,8 +213,8 @@ fn under_load(
         }
         let result = inject(&mut cluster);
         run.no_more_records();
-        let last = Stopwatch::start();
-        while result.is_ok() && producers.iter().any(|it| !it.is_finished()) && last.left_of(TIMEOUT).is_some() {
+        let drain = Stopwatch::start();
+        while result.is_ok() && producers.iter().any(|it| !it.is_finished()) && drain.left_of(TIMEOUT).is_some() {
             pause::short();
         }
         run.end();
@@ -245,9 +245,9 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Connects to any running node except the one whose id is `not`. Pass 0 to allow all nodes.
-    fn connect_except(&self, not: i32) -> Result<Connection> {
-        let ids: Vec<i32> = self.nodes.ids().into_iter().filter(|id| *id != not).collect();
+    /// Connects to any running node except `excluded_id`. Pass 0 to allow all nodes.
+    fn connect_except(&self, excluded_id: i32) -> Result<Connection> {
+        let ids: Vec<i32> = self.nodes.ids().into_iter().filter(|id| *id != excluded_id).collect();
         for id in ids {
             let server = self.nodes.server(id)?;
             if self.nodes.process(id).is_ok()
@@ -256,18 +256,18 @@ impl Cluster<'_> {
                 return Ok(connection);
             }
         }
-        anyhow::bail!("no node other than node {not} accepts a connection")
+        anyhow::bail!("no node other than node {excluded_id} accepts a connection")
     }
 
-    /// Polls the metadata until `holds` returns true, and returns that metadata. Never asks the node whose id is `not`.
-    fn wait_until(&self, what: &str, not: i32, holds: impl Fn(&Partitions) -> bool) -> Result<Partitions> {
+    /// Polls the metadata until `holds` returns true, and returns that metadata. Never asks node `excluded_id`.
+    fn wait_until(&self, what: &str, excluded_id: i32, holds: impl Fn(&Partitions) -> bool) -> Result<Partitions> {
         let since = Stopwatch::start();
         let mut connection = None;
         loop {
             self.run.no_fault()?;
             let mut open = match connection.take() {
                 Some(open) => open,
-                None => self.connect_except(not)?,
+                None => self.connect_except(excluded_id)?,
             };
             let found = state::partitions(&mut open);
             if let Ok(found) = &found
@@ -279,10 +279,10 @@ impl Cluster<'_> {
                 connection = Some(open);
             }
             if since.left_of(TIMEOUT).is_none() {
-                let odd =
+                let under_replicated =
                     found.map(|all| all.into_iter().filter(|(_, it)| it.in_sync.len() < 3).take(5).collect::<Vec<_>>());
                 self.nodes.check_health()?;
-                anyhow::bail!("timeout while waiting until {what}; last state: {odd:?}");
+                anyhow::bail!("timeout while waiting until {what}; under-replicated (up to 5): {under_replicated:?}");
             }
             pause::short();
         }
@@ -339,14 +339,14 @@ impl Cluster<'_> {
             let leader = MetadataClient::new(self.run, 0).leader(TOPIC, load.partition)?;
             let found = verify::read(&mut Connection::open(&leader)?, TOPIC, load.partition)?;
             verify::verify_partition(&found, &[load]).with_context(|| format!("{TOPIC}-{}", load.partition))?;
-            let now: Vec<u32> = found.iter().map(|(_, value)| crc32c::crc32c(value)).collect();
-            let same = now.iter().zip(consumed).take_while(|(a, b)| a == b).count();
+            let checksums: Vec<u32> = found.iter().map(|(_, value)| crc32c::crc32c(value)).collect();
+            let same = checksums.iter().zip(consumed).take_while(|(a, b)| a == b).count();
             ensure!(
-                now.len() == consumed.len() && same == consumed.len(),
+                checksums.len() == consumed.len() && same == consumed.len(),
                 "{TOPIC}-{}: a consumer has read {} records and the log has {}; the first {same} match",
                 load.partition,
                 consumed.len(),
-                now.len()
+                checksums.len()
             );
             total += load.acknowledged();
             ensure!(

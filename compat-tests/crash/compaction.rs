@@ -30,9 +30,9 @@ pub const CONFIGS: &[(&str, &str)] = &[
 pub const BROKER: &[(&str, &str)] =
     &[("log.cleaner.backoff.ms", "20"), ("log.cleaner.threads", "2"), ("log.segment.delete.delay.ms", "1000")];
 
-/// File suffixes of an unfinished or just finished compaction.
+/// Suffixes of the temporary files of a compaction.
 const UNFINISHED: [&str; 3] = [".swap", ".cleaned", ".deleted"];
-/// Time limit for a compaction, and for the delayed deletion of its old segments (1 s).
+/// Time limit for a compaction to finish and for its old segments to be deleted.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Stage of compaction at which the broker is killed.
@@ -57,19 +57,19 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
     let mut connection = Connection::open(&site.address())?;
     admin::create_with(&mut connection, TOPIC, PARTITIONS, CONFIGS)?;
     let mut loads = (0..PRODUCERS).map(|n| Load::new(keyed::KEYED, n, &mut connection)).collect::<Result<Vec<_>>>()?;
-    let mut hits: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut kills_by_stage: BTreeMap<&str, u64> = BTreeMap::new();
     for round in 1..=rounds {
         let aim = match round % 4 {
             0 => Aim::Anything,
             2 => Aim::Cleaned,
             _ => Aim::Swap,
         };
-        let least = Duration::from_millis(100 + rng.below(700));
+        let delay = Duration::from_millis(100 + rng.below(700));
         let seeds: Vec<u64> = loads.iter().map(|_| rng.next_u64()).collect();
-        load_and_kill(running, &mut loads, &seeds, least, aim, &folders)?;
-        let left = unfinished(&folders)?;
-        let hit = stage(&left);
-        *hits.entry(hit).or_default() += 1;
+        load_and_kill(running, &mut loads, &seeds, delay, aim, &folders)?;
+        let leftovers = unfinished(&folders)?;
+        let killed_at = stage(&leftovers);
+        *kills_by_stage.entry(killed_at).or_default() += 1;
         if round % 5 == 0 {
             // Kill the broker a second time, during its recovery.
             let recovering = site.spawn()?;
@@ -79,11 +79,13 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
         running = site.start().with_context(|| format!("round {round}"))?;
         let mut connection = Connection::open(&site.address())?;
         admin::wait_served(&mut connection, TOPIC, PARTITIONS)?;
-        let still: Vec<_> = unfinished(&folders)?.into_iter().filter(|file| left.contains(file)).collect();
-        ensure!(still.is_empty(), "round {round}: the restart did not remove {still:?}");
-        let records = verify(&mut connection, &loads).with_context(|| format!("after round {round}, {hit}"))?;
+        let not_removed: Vec<_> = unfinished(&folders)?.into_iter().filter(|file| leftovers.contains(file)).collect();
+        ensure!(not_removed.is_empty(), "round {round}: the restart did not remove {not_removed:?}");
+        let records = verify(&mut connection, &loads).with_context(|| format!("after round {round}, {killed_at}"))?;
         let acknowledged: u64 = loads.iter().map(Load::acknowledged).sum();
-        say(&format!("round {round}: {acknowledged} acknowledged, {records} left; stage at the kill: {hit}"));
+        say(&format!(
+            "round {round}: {acknowledged} acknowledged, {records} in the log; stage at the kill: {killed_at}"
+        ));
         if round % 10 == 0 {
             running.stop()?;
             say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)])?);
@@ -94,7 +96,7 @@ pub fn run_rounds(contender: Contender, dir: &Path, rounds: u64, rng: &mut Rng) 
     no_panic(&site)?;
     running.stop()?;
     say(&dump::all(&log_dir, &[(TOPIC, PARTITIONS)])?);
-    say(&format!("{rounds} rounds; kills by compaction stage: {hits:?}"));
+    say(&format!("{rounds} rounds; kills by compaction stage: {kills_by_stage:?}"));
     Ok(())
 }
 
@@ -113,11 +115,11 @@ fn run_last_round(running: &Running, loads: &mut [Load], folders: &[PathBuf]) ->
     );
     let since = Stopwatch::start();
     loop {
-        let left = unfinished(folders)?;
-        if left.is_empty() {
+        let leftovers = unfinished(folders)?;
+        if leftovers.is_empty() {
             break;
         }
-        ensure!(since.left_of(TIMEOUT).is_some(), "compaction left these files behind: {left:?}");
+        ensure!(since.left_of(TIMEOUT).is_some(), "compaction left these files behind: {leftovers:?}");
         pause::short();
     }
     verify(&mut Connection::open(&running.address())?, loads)?;
@@ -128,26 +130,26 @@ fn verify(connection: &mut Connection, loads: &[Load]) -> Result<usize> {
     let mut records = 0;
     for partition in 0..PARTITIONS {
         let batches = reader::fetch_all(connection, TOPIC, partition, 0, 1 << 20)?;
-        let mine: Vec<&Load> = loads.iter().filter(|load| load.partition == partition).collect();
-        keyed::verify(&batches, &mine).with_context(|| format!("{TOPIC}-{partition}"))?;
+        let partition_loads: Vec<&Load> = loads.iter().filter(|load| load.partition == partition).collect();
+        keyed::verify(&batches, &partition_loads).with_context(|| format!("{TOPIC}-{partition}"))?;
         records += batches.iter().map(|batch| batch.records.len()).sum::<usize>();
     }
     Ok(records)
 }
 
-/// Kills the broker under load, once the time `least` has passed and a file shows that compaction has reached the stage
+/// Kills the broker under load, once `delay` has passed and a file shows that compaction has reached the stage
 /// `aim`. Waits at most two seconds for such a file.
 fn load_and_kill(
     running: Running,
     loads: &mut [Load],
     seeds: &[u64],
-    least: Duration,
+    delay: Duration,
     aim: Aim,
     folders: &[PathBuf],
 ) -> Result<()> {
     let (address, stop, watch) = (running.address(), AtomicBool::new(false), Stopwatch::start());
     run_loads(loads, &address, seeds, &stop, |stop| {
-        pause::until(watch, least);
+        pause::until(watch, delay);
         let wanted = match aim {
             Aim::Anything => None,
             Aim::Cleaned => Some(".cleaned"),
@@ -155,7 +157,7 @@ fn load_and_kill(
         };
         // Poll without sleeping: a `.swap` file exists so briefly that even the shortest sleep could miss it.
         while wanted.is_some_and(|suffix| !has_file(folders, suffix))
-            && watch.left_of(least + Duration::from_secs(2)).is_some()
+            && watch.left_of(delay + Duration::from_secs(2)).is_some()
         {
             std::hint::spin_loop();
         }
@@ -168,8 +170,8 @@ fn load_and_kill(
 }
 
 fn has_file(folders: &[PathBuf], suffix: &str) -> bool {
-    let names = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok()).flatten().flatten();
-    names.into_iter().any(|file| file.file_name().to_string_lossy().ends_with(suffix))
+    let entries = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok()).flatten().flatten();
+    entries.into_iter().any(|file| file.file_name().to_string_lossy().ends_with(suffix))
 }
 
 /// Returns the files with an [`UNFINISHED`] suffix. Includes their inode numbers, because a later compaction may reuse
@@ -192,7 +194,7 @@ fn unfinished(folders: &[PathBuf]) -> Result<Vec<(PathBuf, u64)>> {
 }
 
 /// Names the interrupted stage of compaction: the first suffix in [`UNFINISHED`] that one of these files has.
-fn stage(left: &[(PathBuf, u64)]) -> &'static str {
-    let with = |suffix: &str| left.iter().any(|(path, _)| path.to_string_lossy().ends_with(suffix));
+fn stage(leftovers: &[(PathBuf, u64)]) -> &'static str {
+    let with = |suffix: &str| leftovers.iter().any(|(path, _)| path.to_string_lossy().ends_with(suffix));
     UNFINISHED.into_iter().find(|suffix| with(suffix)).unwrap_or("nothing unfinished")
 }

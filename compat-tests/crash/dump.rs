@@ -11,17 +11,17 @@ use crate::kit::dump_log::{self, Compacted};
 const AT_ONCE: usize = 50;
 
 /// Runs DumpLogSegments on the log directory. Offset gaps are accepted only in compacted partitions, which are looked
-/// up in the cleaner's checkpoint. The parameter `and` lists further compacted topics (name and partition count).
+/// up in the cleaner's checkpoint. `also_compacted` lists further compacted topics (name and partition count).
 ///
 /// # Errors
 /// The tool reports a fault; the error quotes that line of the output.
-pub fn all(log_dir: &Path, and: &[(&str, i32)]) -> Result<String> {
+pub fn all(log_dir: &Path, also_compacted: &[(&str, i32)]) -> Result<String> {
     let mut files = Vec::new();
     for partition in std::fs::read_dir(log_dir)? {
         let partition = partition?.path();
         // Skip deleted partitions (`-delete`) and those being moved (`-future`): their indexes are never read.
-        let is_current = partition.extension().is_none_or(|end| {
-            !end.to_string_lossy().ends_with("-delete") && !end.to_string_lossy().ends_with("-future")
+        let is_current = partition.extension().is_none_or(|ext| {
+            !ext.to_string_lossy().ends_with("-delete") && !ext.to_string_lossy().ends_with("-future")
         });
         if partition.is_dir() && is_current && !partition.ends_with("__cluster_metadata-0") {
             for file in std::fs::read_dir(&partition)? {
@@ -30,24 +30,25 @@ pub fn all(log_dir: &Path, and: &[(&str, i32)]) -> Result<String> {
         }
     }
     files.sort();
-    let with = |ends: &[&str]| -> Vec<PathBuf> {
-        let fits = |path: &&PathBuf| path.extension().is_some_and(|end| ends.iter().any(|it| end == *it));
+    let files_with = |extensions: &[&str]| -> Vec<PathBuf> {
+        let fits = |path: &&PathBuf| path.extension().is_some_and(|ext| extensions.iter().any(|it| ext == *it));
         files.iter().filter(fits).cloned().collect()
     };
-    let compacted = and.iter().fold(Compacted::of([log_dir])?, |all, (topic, partitions)| all.and(topic, *partitions));
+    let compacted =
+        also_compacted.iter().fold(Compacted::of([log_dir])?, |all, (topic, partitions)| all.and(topic, *partitions));
     let tools = Tools::start()?;
-    let (logs, indexes) = (with(&["log"]), with(&["index", "timeindex", "txnindex", "snapshot"]));
+    let (logs, indexes) = (files_with(&["log"]), files_with(&["index", "timeindex", "txnindex", "snapshot"]));
     ensure!(!logs.is_empty(), "no logs in {}", log_dir.display());
     // Make three passes: read the records of the segments, sanity-check the indexes, then dump the indexes and
     // snapshots.
-    for (files, how) in [(&logs, &["--deep-iteration"][..]), (&indexes, &["--index-sanity-check"]), (&indexes, &[])] {
+    for (files, flags) in [(&logs, &["--deep-iteration"][..]), (&indexes, &["--index-sanity-check"]), (&indexes, &[])] {
         for chunk in files.chunks(AT_ONCE) {
             let list: Vec<String> = chunk.iter().map(|path| path.display().to_string()).collect();
             let list = list.join(",");
-            let output = tools.run(dump_log::MAIN, &[how, &["--files", &list]].concat())?;
+            let output = tools.run(dump_log::MAIN, &[flags, &["--files", &list]].concat())?;
             let text = format!("{}{}", output.stdout, output.stderr);
             let fault = dump_log::faults(&text, &compacted).first().copied();
-            ensure!(output.status == 0 && fault.is_none(), "DumpLogSegments {how:?}: {}", fault.unwrap_or(&text));
+            ensure!(output.status == 0 && fault.is_none(), "DumpLogSegments {flags:?}: {}", fault.unwrap_or(&text));
         }
     }
     Ok(format!("DumpLogSegments accepted {} segments and {} index and snapshot files", logs.len(), indexes.len()))

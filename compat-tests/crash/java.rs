@@ -48,14 +48,14 @@ impl Producer {
     pub fn finish(self, connection: &mut Connection) -> Result<String> {
         self.process.terminate(TIMEOUT)?;
         let output = std::fs::read_to_string(&self.output)?;
-        let (mut acknowledged, mut rejected) = (BTreeMap::new(), 0);
+        let (mut acknowledged, mut errors) = (BTreeMap::new(), 0);
         for line in output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
             match line["name"].as_str() {
                 Some("producer_send_success") => {
                     let value = line["value"].as_str().context("an acknowledgement has no value")?.to_owned();
                     acknowledged.insert(line["offset"].as_i64().context("an acknowledgement has no offset")?, value);
                 }
-                Some("producer_send_error") => rejected += 1,
+                Some("producer_send_error") => errors += 1,
                 _ => (),
             }
         }
@@ -71,14 +71,14 @@ impl Producer {
             let n: i64 = value
                 .strip_prefix("7.")
                 .and_then(|n| n.parse().ok())
-                .context("a record is from an unknown producer")?;
+                .context("a record was not written by VerifiableProducer")?;
             ensure!(n > last, "VerifiableProducer's record {n} at offset {offset} is duplicated or out of order");
             last = n;
             if let Some(expected) = acknowledged.remove(offset) {
                 ensure!(expected == value, "offset {offset} has {value}, but {expected} was acknowledged");
             }
         }
-        ensure!(acknowledged.is_empty(), "VerifiableProducer's acknowledged records are lost: {acknowledged:?}");
-        Ok(format!("VerifiableProducer: {} records, {rejected} rejected, none lost, duplicated or moved", found.len()))
+        ensure!(acknowledged.is_empty(), "records acknowledged to VerifiableProducer were lost: {acknowledged:?}");
+        Ok(format!("VerifiableProducer: {} records, {errors} send errors, none lost, duplicated or moved", found.len()))
     }
 }

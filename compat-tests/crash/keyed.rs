@@ -18,7 +18,7 @@ const KEYS: u64 = 500;
 /// identified.
 const EPOCH_MS: i64 = 1_700_000_000_000;
 
-/// Updates and tombstones of a few keys.
+/// Updates and tombstones of a fixed set of keys.
 pub const KEYED: Workload = Workload { topic: TOPIC, partitions: PARTITIONS, max_batch: 20, make };
 
 /// Like [`KEYED`], but without tombstones: every written key is kept.
@@ -40,22 +40,22 @@ fn record_of(producer: usize, n: u64, tombstones: bool) -> Result<NewRecord> {
     })
 }
 
-fn make(number: usize, first: u64, count: u64, producer: Producer, rng: &mut Rng) -> Result<Vec<u8>> {
-    make_records(number, first..first + count, producer, rng, true)
+fn make(producer_number: usize, first: u64, count: u64, producer: Producer, rng: &mut Rng) -> Result<Vec<u8>> {
+    make_records(producer_number, first..first + count, producer, rng, true)
 }
 
-fn make_kept(number: usize, first: u64, count: u64, producer: Producer, rng: &mut Rng) -> Result<Vec<u8>> {
-    make_records(number, first..first + count, producer, rng, false)
+fn make_kept(producer_number: usize, first: u64, count: u64, producer: Producer, rng: &mut Rng) -> Result<Vec<u8>> {
+    make_records(producer_number, first..first + count, producer, rng, false)
 }
 
 fn make_records(
-    number: usize,
+    producer_number: usize,
     records: std::ops::Range<u64>,
     producer: Producer,
     rng: &mut Rng,
     tombstones: bool,
 ) -> Result<Vec<u8>> {
-    let records = records.map(|n| record_of(number, n, tombstones)).collect::<Result<Vec<_>>>()?;
+    let records = records.map(|n| record_of(producer_number, n, tombstones)).collect::<Result<Vec<_>>>()?;
     let codec = Codec::ALL.get(rng.index(2 * Codec::ALL.len())).copied().unwrap_or(Codec::None);
     encode_batch(&records, BatchOptions { codec, producer: Some(producer), is_transactional: false })
 }
@@ -66,7 +66,7 @@ pub type Last = BTreeMap<u64, u64>;
 /// Reads batches in offset order. Returns the number of each key's last record, by producer.
 ///
 /// # Errors
-/// A record was not sent by any producer, or a producer's records are out of order.
+/// A record's key or value does not match its number, or a producer's records are out of order.
 pub fn last_records(batches: &[StoredBatch], tombstones: bool) -> Result<BTreeMap<usize, Last>> {
     let mut last: BTreeMap<usize, Last> = BTreeMap::new();
     let mut numbers: BTreeMap<usize, u64> = BTreeMap::new();
@@ -74,8 +74,8 @@ pub fn last_records(batches: &[StoredBatch], tombstones: bool) -> Result<BTreeMa
         let offset = record.offset;
         let n = u64::try_from(record.timestamp - EPOCH_MS).with_context(|| format!("bad timestamp at {offset}"))?;
         let key = record.key.as_deref().and_then(|key| std::str::from_utf8(key).ok());
-        let words = key.and_then(|key| key.split_once(':')).context("a record key names no producer")?;
-        let producer: usize = words.0.parse()?;
+        let key_parts = key.and_then(|key| key.split_once(':')).context("a record key names no producer")?;
+        let producer: usize = key_parts.0.parse()?;
         let wanted = record_of(producer, n, tombstones)?;
         ensure!(
             record.key.as_ref() == Some(&wanted.key) && record.value == wanted.value,
@@ -158,13 +158,13 @@ mod tests {
 
     /// Returns a log with these records of producer 0, with record `n` at offset `n`.
     fn log(numbers: &[u64]) -> Vec<StoredBatch> {
-        let how = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
-        let one = |n: &u64| {
-            let mut bytes = encode_batch(&[record_of(0, *n, true).unwrap()], how).unwrap();
+        let options = BatchOptions { codec: Codec::None, producer: None, is_transactional: false };
+        let batch_of = |n: &u64| {
+            let mut bytes = encode_batch(&[record_of(0, *n, true).unwrap()], options).unwrap();
             bytes[..8].copy_from_slice(&n.to_be_bytes());
             read(&bytes).unwrap().remove(0)
         };
-        numbers.iter().map(one).collect()
+        numbers.iter().map(batch_of).collect()
     }
 
     /// Verifies a log against a producer whose acknowledged records start at offset `base`, and whose last ten records
@@ -190,22 +190,22 @@ mod tests {
         // previous record back to simulate an outdated value.
         let deleted = |key| (ACKNOWLEDGED..ACKNOWLEDGED + 10).any(|n| key_and_tombstone(0, n) == (key, true));
         let older = |last: u64| (0..last).rev().find(|n| key_and_tombstone(0, *n).0 == key_and_tombstone(0, last).0);
-        let lasts = without_tombstones.iter().copied().filter(|n| !deleted(key_and_tombstone(0, *n).0));
-        let (last, before) = lasts.filter_map(|last| Some((last, older(last)?))).next().unwrap();
+        let candidates = without_tombstones.iter().copied().filter(|n| !deleted(key_and_tombstone(0, *n).0));
+        let (last, before) = candidates.filter_map(|last| Some((last, older(last)?))).next().unwrap();
         let lost: Vec<u64> = compacted.iter().copied().filter(|n| *n != last).collect();
-        let mut old = [&lost[..], &[before]].concat();
-        old.sort();
+        let mut outdated = [&lost[..], &[before]].concat();
+        outdated.sort();
         let reversed: Vec<u64> = compacted.iter().copied().rev().collect();
-        let many = [&compacted[..], &[ACKNOWLEDGED + 10]].concat();
-        for (log, base, words) in [
+        let with_unsent = [&compacted[..], &[ACKNOWLEDGED + 10]].concat();
+        for (log, base, message) in [
             (&lost, 0, "is lost"),
-            (&old, 0, "last acknowledged record"),
+            (&outdated, 0, "last acknowledged record"),
             (&reversed, 0, "follows"),
-            (&many, 0, "never sent"),
+            (&with_unsent, 0, "never sent"),
             (&compacted, 5, "and is at"),
         ] {
-            let error = check(log, base).expect_err(words);
-            assert!(error.contains(words), "{error:?} should contain {words:?}");
+            let error = check(log, base).expect_err(message);
+            assert!(error.contains(message), "{error:?} should contain {message:?}");
         }
     }
 

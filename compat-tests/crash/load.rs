@@ -20,7 +20,7 @@ pub struct Workload {
     pub partitions: i32,
     /// Highest number of records in a batch.
     pub max_batch: u64,
-    /// Makes a batch. Arguments are the producer's number, the number of the first record, the number of records, the
+    /// Makes a batch. Arguments are the producer's number, the first record's number, the record count, the
     /// producer state, and a random number generator.
     pub make: fn(usize, u64, u64, Producer, &mut Rng) -> Result<Vec<u8>>,
 }
@@ -128,18 +128,18 @@ impl Load {
 
     fn produce(&mut self, address: &str, mut rng: Rng, stop: &AtomicBool) -> Result<()> {
         let mut connection = Connection::open(address)?;
-        let mut sent = 0;
+        let mut in_flight = 0;
         loop {
-            while sent < IN_FLIGHT {
-                if sent == self.pending.len() && stop.load(Ordering::Relaxed) {
+            while in_flight < IN_FLIGHT {
+                if in_flight == self.pending.len() && stop.load(Ordering::Relaxed) {
                     break;
                 }
                 let (topic, partition) = (self.workload.topic, self.partition);
-                let batch = self.batch(sent, &mut rng)?;
+                let batch = self.batch(in_flight, &mut rng)?;
                 connection.send(&mut frames::produce(topic, -1, &[(partition, batch)])?)?;
-                sent += 1;
+                in_flight += 1;
             }
-            if sent == 0 {
+            if in_flight == 0 {
                 return Ok(());
             }
             let (_, parts) = frames::decode_produce(connection.receive()?)?;
@@ -149,7 +149,7 @@ impl Load {
                 return Ok(());
             }
             self.acknowledge(offset)?;
-            sent -= 1;
+            in_flight -= 1;
             // Pause now and then to keep the log small: the test reads all of it again after each crash.
             if rng.below(8) == 0 {
                 pause::short();

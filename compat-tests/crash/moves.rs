@@ -30,27 +30,27 @@ impl Moves {
         Self { dirs, rng: Rng::new(rng.next_u64()), requested: 0, completed: 0 }
     }
 
-    /// Moves partitions back and forth until the elapsed time on `watch` reaches `after`.
-    pub fn until(&mut self, address: &str, watch: Stopwatch, after: Duration) {
+    /// Moves partitions back and forth until the elapsed time on `watch` reaches `duration`.
+    pub fn until(&mut self, address: &str, watch: Stopwatch, duration: Duration) {
         if let Some(dirs) = self.dirs.clone() {
             // Ignore errors: a broker that is still starting may not respond yet.
-            let _ = self.request_moves(&dirs, address, watch, after);
+            let _ = self.request_moves(&dirs, address, watch, duration);
         }
-        pause::until(watch, after);
+        pause::until(watch, duration);
     }
 
-    fn request_moves(&mut self, dirs: &[PathBuf], address: &str, watch: Stopwatch, after: Duration) -> Result<()> {
+    fn request_moves(&mut self, dirs: &[PathBuf], address: &str, watch: Stopwatch, duration: Duration) -> Result<()> {
         let mut connection = Connection::open(address)?;
         let mut targets = vec![None; usize::try_from(PARTITIONS)?];
-        while watch.left_of(after).is_some() {
+        while watch.left_of(duration).is_some() {
             let index = self.rng.below(PARTITIONS.unsigned_abs().into());
             let Some(target) = targets.get_mut(usize::try_from(index)?) else { continue };
-            let place = dirs.iter().position(|dir| dir.join(format!("{TOPIC}-{index}")).is_dir());
+            let current_dir = dirs.iter().position(|dir| dir.join(format!("{TOPIC}-{index}")).is_dir());
             // Request a move if none is in progress. One time in eight, repeat the request for a move in progress.
-            let is_under_way = target.is_some() && *target != place;
+            let is_under_way = target.is_some() && *target != current_dir;
             if !is_under_way || self.rng.below(8) == 0 {
-                self.completed += u64::from(target.is_some() && *target == place);
-                let to = place.map_or(0, |place| (place + 1) % dirs.len());
+                self.completed += u64::from(target.is_some() && *target == current_dir);
+                let to = current_dir.map_or(0, |current_dir| (current_dir + 1) % dirs.len());
                 let path = dirs.get(to).map(|dir| dir.display().to_string()).unwrap_or_default();
                 let topic = AlterReplicaLogDirTopic::default().with_name(admin::name(TOPIC));
                 let dir = AlterReplicaLogDir::default()
@@ -61,12 +61,12 @@ impl Moves {
                 self.requested += 1;
             }
             let next = watch.elapsed() + Duration::from_millis(self.rng.below(MAX_INTERVAL_MS));
-            pause::until(watch, next.min(after));
+            pause::until(watch, next.min(duration));
         }
         Ok(())
     }
 
-    /// Returns the number of requested and completed moves.
+    /// Returns a line of text with the numbers of requested and completed moves.
     pub fn summary(&self) -> String {
         format!("{} moves requested, {} completed", self.requested, self.completed)
     }

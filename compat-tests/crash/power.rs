@@ -29,7 +29,7 @@ use records::{PLAIN, Records, SYNCED};
 
 /// Time that the node is given to flush its rolled segments.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
-/// Time limit for a controlled shutdown.
+/// Time limit for a controlled shutdown, and for pausing a node.
 const STOPPED: Duration = Duration::from_secs(60);
 /// Topic for which offsets are committed. It is never deleted, because its offsets would be deleted with it.
 const ANCHOR: &str = "anchor";
@@ -39,7 +39,7 @@ const KEYS: &[(&str, &str)] = &[("offsets.topic.num.partitions", "2"), ("log.seg
 /// The scenario that leads up to a round's power cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Act {
-    /// Load until the power cut.
+    /// The clients keep running until the power cut.
     Load,
     /// A controlled shutdown, which may be unfinished at the power cut.
     Stop,
@@ -111,7 +111,8 @@ fn pause_all_threads(process: &Process) {
     }
 }
 
-/// Runs `rounds` rounds on the first file system, and a quarter as many on the second. `act` selects one scenario.
+/// Runs `rounds` rounds on the first available file system (ext4, then XFS), and a quarter as many on the second.
+/// `act` selects one scenario.
 ///
 /// # Errors
 /// A synced record is lost, the log has unexpected records, or a node does not start.
@@ -162,8 +163,8 @@ fn run_rounds(
     node.records.create(&mut connection, PLAIN)?;
     let mut running = Some(running);
     for (round, act) in (1..=rounds).zip(acts.iter().copied().cycle()) {
-        let before = running.take().context("no node")?;
-        let (next, summary) = node.round(before, act).with_context(|| format!("round {round}: {}", act.text()))?;
+        let current = running.take().context("no node")?;
+        let (next, summary) = node.round(current, act).with_context(|| format!("round {round}: {}", act.text()))?;
         say(&format!("round {round}: {}: {summary}", act.text()));
         running = Some(next);
     }
@@ -213,13 +214,13 @@ impl Node {
         for topic in [SYNCED.topic, PLAIN.topic] {
             admin::wait_served(&mut connection, topic, SYNCED.partitions)?;
         }
-        let served = running.process.started().elapsed();
-        self.figures.add("start until all is served", served);
+        let startup_time = running.process.started().elapsed();
+        self.figures.add("time from start until all partitions are served", startup_time);
         let found = self.records.check(&mut connection)?;
         self.changes.check(&mut connection)?;
         self.commits.check(&mut connection)?;
         let lost = self.records.lost - lost;
-        let (ms, disk) = (ms(served), self.disk.text());
+        let (ms, disk) = (ms(startup_time), self.disk.text());
         Ok((
             running,
             format!(
@@ -229,17 +230,17 @@ impl Node {
     }
 
     /// Runs all clients for a while, calls `end`, and stops the clients.
-    fn load(&mut self, running: &Running, most_ms: u64, end: impl FnOnce(&Disk) -> Result<()>) -> Result<()> {
+    fn load(&mut self, running: &Running, max_ms: u64, end: impl FnOnce(&Disk) -> Result<()>) -> Result<()> {
         let address = running.address();
-        let span = Duration::from_millis(50 + self.rng.below(most_ms));
+        let span = Duration::from_millis(50 + self.rng.below(max_ms));
         let seeds: Vec<u64> = self.records.loads.iter().map(|_| self.rng.next_u64()).collect();
-        let chance = Rng::new(self.rng.next_u64());
+        let chance_rng = Rng::new(self.rng.next_u64());
         let stop = AtomicBool::new(false);
         let Self { log_dir, disk, records, changes, commits, .. } = self;
         let ended = std::thread::scope(|scope| {
             scope.spawn(|| changes.run(&address, &stop));
             scope.spawn(|| commits.run(&address, &stop));
-            scope.spawn(|| chance::run(log_dir, chance, &stop));
+            scope.spawn(|| chance::run(log_dir, chance_rng, &stop));
             let mut ended = Ok(());
             run_loads(&mut records.loads, &address, &seeds, &stop, |stop| {
                 pause::until(Stopwatch::start(), span);
@@ -263,8 +264,8 @@ impl Node {
     fn stop_and_cut(&mut self, running: Running) -> Result<String> {
         self.load(&running, 300, |_| Ok(()))?;
         running.process.request_shutdown();
-        let patience = if self.rng.below(3) == 0 { Duration::from_millis(self.rng.below(400)) } else { STOPPED };
-        let ended = running.process.wait(patience);
+        let timeout = if self.rng.below(3) == 0 { Duration::from_millis(self.rng.below(400)) } else { STOPPED };
+        let exit_status = running.process.wait(timeout);
         pause_all_threads(&running.process);
         let image = Image::of(&self.log_dir)?;
         cut(&running.process, &self.disk)?;
@@ -273,7 +274,7 @@ impl Node {
         if is_clean {
             image.verify_unchanged(&self.log_dir)?;
         }
-        if let Some(status) = ended {
+        if let Some(status) = exit_status {
             ensure!(status.success() || status.code() == Some(143), "the node exited with {status}");
             ensure!(is_clean, "the node has shut down, but there is no clean shutdown file");
         }
@@ -300,9 +301,9 @@ impl Node {
         self.load(&running, 700, |_| Ok(()))?;
         let mut summary = format!(" {} created again", workload.topic);
         for (partition, end) in (0..).zip(admin::end_offsets(&mut connection, workload.topic, workload.partitions)?) {
-            let before = end.context("no log end offset")? - i64::try_from(self.rng.below(5))?;
-            admin::delete_records(&mut connection, workload.topic, partition, before.max(0))?;
-            summary += &format!(", log start offset of partition {partition} was {}", before.max(0));
+            let new_start = end.context("no log end offset")? - i64::try_from(self.rng.below(5))?;
+            admin::delete_records(&mut connection, workload.topic, partition, new_start.max(0))?;
+            summary += &format!(", log start offset of partition {partition} was {}", new_start.max(0));
         }
         // Restart the node: a controlled shutdown writes the old topic's offsets to all checkpoint files.
         let (site, _) = running.stop()?;
@@ -316,7 +317,8 @@ impl Node {
         admin::delete(&mut connection, workload.topic)?;
         self.records.create(&mut connection, workload)?;
         self.load_and_cut(running)?;
-        let sealed = segments::segments(&self.log_dir.join(format!("{}-0", workload.topic))).map_or(0, |all| all.len());
-        Ok(format!("{summary}, {sealed} segments left;"))
+        let segment_count =
+            segments::segments(&self.log_dir.join(format!("{}-0", workload.topic))).map_or(0, |all| all.len());
+        Ok(format!("{summary}, {segment_count} segments left;"))
     }
 }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use crate::raw::split_batches;
 use crate::rng::Rng;
 
-/// Appends a torn write to the active segment of a partition. Returns a description of it.
+/// Appends a truncated or damaged copy of the active segment's first batch, if any. Returns a description of the write.
 ///
 /// # Errors
 /// The partition has no segment.
@@ -17,16 +17,16 @@ pub fn tail(partition: &Path, rng: &mut Rng) -> Result<&'static str> {
     let mut segments = Vec::new();
     for file in std::fs::read_dir(partition)? {
         let path = file?.path();
-        if path.extension().is_some_and(|end| end == "log") {
+        if path.extension().is_some_and(|extension| extension == "log") {
             segments.push(path);
         }
     }
     segments.sort();
     let active = segments.last().with_context(|| format!("no segment in {}", partition.display()))?;
-    let mut start = vec![0; 1 << 20];
-    let read = std::fs::File::open(active)?.read(&mut start)?;
-    start.truncate(read);
-    let Some(batch) = split_batches(&start).next() else { return Ok("nothing") };
+    let mut head = vec![0; 1 << 20];
+    let read = std::fs::File::open(active)?.read(&mut head)?;
+    head.truncate(read);
+    let Some(batch) = split_batches(&head).next() else { return Ok("nothing") };
     let mut bytes = batch.bytes.to_vec();
     let what = if rng.below(2) == 0 {
         bytes.truncate(1 + rng.index(bytes.len() - 1));

@@ -68,10 +68,10 @@ pub fn verify_partition(found: &[(i64, Vec<u8>)], loads: &[&Load]) -> Result<()>
         ensure!(offsets.len() as u64 <= load.sent(), "producer {} sent fewer records than the log has", load.number);
         for (first, count, base) in load.acks() {
             for (n, offset) in (*first..first + count).zip(*base..) {
-                let is = usize::try_from(n).ok().and_then(|n| offsets.get(n));
+                let actual = usize::try_from(n).ok().and_then(|n| offsets.get(n));
                 ensure!(
-                    is == Some(&offset),
-                    "record {n} of producer {} was acknowledged at offset {offset}, but is at {is:?}",
+                    actual == Some(&offset),
+                    "record {n} of producer {} was acknowledged at offset {offset}, but is at {actual:?}",
                     load.number
                 );
             }
@@ -99,7 +99,7 @@ mod tests {
         let good = ["0:0:", "0:1:", "1:0:", "0:2:"];
         assert_eq!(check(&good), Ok(()));
         assert_eq!(check(&[&good[..], &["1:1:", "0:3:"]].concat()), Ok(()), "unacked records should be allowed");
-        for (log, words) in [
+        for (log, expected) in [
             (&good[..3], "acknowledged at offset 3, but is at None"),
             (&["0:0:", "1:0:", "0:1:", "0:2:"], "acknowledged at offset 1, but is at Some(2)"),
             (&["0:0:", "0:1:", "1:0:", "0:2:", "0:2:"], "duplicated or out of order"),
@@ -107,8 +107,8 @@ mod tests {
             (&["0:0:", "0:1:", "1:0:", "0:2:", "1:1:", "1:2:"], "sent fewer records"),
             (&["0:0:", "5:0:"], "unknown producer"),
         ] {
-            let error = check(log).expect_err(words);
-            assert!(error.contains(words), "{error:?} should contain {words:?}");
+            let error = check(log).expect_err(expected);
+            assert!(error.contains(expected), "{error:?} should contain {expected:?}");
         }
     }
 }

@@ -37,7 +37,7 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
     java.arg(format!("-Dlog4j2.configurationFile={}", logging.display())).arg(&program);
     let (process, mut questions, answers) = Process::start_piped(java, &folder.join("output"))?;
     let mut answers = BufReader::new(answers).lines();
-    let mut next = |any: bool| -> Result<String> {
+    let mut next_kafka_answer = |any: bool| -> Result<String> {
         loop {
             let line = answers.next().context("the JVM has ended")?.with_context(|| process.log_tail())?;
             // An `any` request calls `authorizeByResourceType`, which may also write audit lines for individual
@@ -56,7 +56,7 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
         let acls: BTreeSet<Acl> = (0..rng.below(12)).map(|_| random_acl(&mut rng)).collect();
         let mut script = format!("new {super_user} {allow_everyone}\n");
         let mut image = Image::default();
-        for (at, acl) in (1..).zip(&acls) {
+        for (id, acl) in (1..).zip(&acls) {
             script += &format!(
                 "acl {} {} {} {} {} {} {}\n",
                 acl.resource_type.code(),
@@ -68,14 +68,14 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
                 acl.permission_type.code()
             );
             image.replay(&Record::from(AccessControlEntryRecord::new(
-                Uuid::from_bytes(u128::to_be_bytes(at)),
+                Uuid::from_bytes(u128::to_be_bytes(id)),
                 acl.clone(),
             )));
         }
         script += "load\n";
         let authorizer = Authorizer::new(Some(super_user), Some(&allow_everyone.to_string()));
         let authorizer = authorizer.map_err(anyhow::Error::msg)?;
-        let mut expected = Vec::new();
+        let mut ottla_answers = Vec::new();
         for _ in 0..QUESTIONS {
             let principal = one(&mut rng, PRINCIPALS);
             let (principal_type, name) = principal.split_once(':').context("the principal has no type")?;
@@ -83,23 +83,23 @@ pub fn run(folder: &Path, seed: u64) -> Result<String> {
             let principal = KafkaPrincipal { principal_type: principal_type.into(), name: name.into() };
             let client = Client::new(&principal, host.to_owned());
             let (operation, resource_type) = (random_operation(&mut rng), random_type(&mut rng));
-            let (code, kind) = (operation.code(), resource_type.code());
+            let (operation_code, type_code) = (operation.code(), resource_type.code());
             if rng.below(10) == 0 {
-                script += &format!("any {} {host} {code} {kind}\n", client.principal());
+                script += &format!("any {} {host} {operation_code} {type_code}\n", client.principal());
                 let is_allowed = authorizer.authorize_any(&image.acls, &client, operation, resource_type);
-                expected.push(format!("any {is_allowed}"));
+                ottla_answers.push(format!("any {is_allowed}"));
             } else {
                 let name = random_name(&mut rng, false);
-                script += &format!("one {} {host} {code} {kind} {name}\n", client.principal());
+                script += &format!("one {} {host} {operation_code} {type_code} {name}\n", client.principal());
                 let rule = authorizer.authorize(&image.acls, &client, operation, (resource_type, &name));
                 allowed += usize::from(rule.is_allowed());
-                expected.push(rule.audit(&client, operation, (resource_type, &name), "Fetch"));
+                ottla_answers.push(rule.audit(&client, operation, (resource_type, &name), "Fetch"));
             }
         }
         questions.write_all(script.as_bytes())?;
-        for expected in expected {
-            let answer = next(expected.starts_with("any "))?;
-            ensure!(answer == expected, "Apache Kafka: {answer}\nOttla:        {expected}\nafter\n{script}");
+        for ottla in ottla_answers {
+            let kafka = next_kafka_answer(ottla.starts_with("any "))?;
+            ensure!(kafka == ottla, "Apache Kafka: {kafka}\nOttla:        {ottla}\nafter\n{script}");
         }
     }
     Ok(format!("{} decisions compared, {allowed} of them allowed access to a specific resource", SETS * QUESTIONS))

@@ -1,4 +1,4 @@
-//! Builds arbitrarily malformed record batches for Produce requests, and formats fetched batches as text.
+//! Builds valid and malformed record batches for Produce requests, and formats fetched batches as text.
 
 use std::fmt::Write as _;
 use std::io::{Read, Write};
@@ -27,7 +27,9 @@ pub struct DraftBatch {
 /// A record to encode.
 #[derive(Clone, Debug)]
 pub struct DraftRecord {
+    /// The delta from the batch's base offset.
     pub offset: i64,
+    /// The delta from the batch's base timestamp.
     pub time: i64,
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
@@ -184,9 +186,9 @@ fn decompress(codec: i16, bytes: &[u8]) -> Result<Vec<u8>> {
 /// differ.
 pub fn lines(partition: i32, bytes: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
-    let mut whole = 0;
+    let mut complete_bytes = 0;
     for batch in split_batches(bytes) {
-        whole += batch.bytes.len();
+        complete_bytes += batch.bytes.len();
         let number = |at: usize, len: usize| -> i64 {
             let field = batch.bytes.get(at..at + len).unwrap_or_default();
             let sign = if field.first().is_some_and(|byte| *byte >= 0x80) { -1 } else { 0 };
@@ -194,7 +196,7 @@ pub fn lines(partition: i32, bytes: &[u8]) -> Vec<String> {
         };
         let codec = i16::try_from(number(21, 2) & 7).unwrap_or_default();
         let stored = u32::try_from(number(17, 4) & 0xffff_ffff).unwrap_or_default();
-        let crc = batch.bytes.get(21..).is_some_and(|checked| crc32c::crc32c(checked) == stored);
+        let crc_is_valid = batch.bytes.get(21..).is_some_and(|checked| crc32c::crc32c(checked) == stored);
         let mut line = format!("partition {partition}: batch at {}", batch.base);
         let fields = [("epoch", 12, 4), ("magic", 16, 1), ("attributes", 21, 2), ("last delta", 23, 4)];
         let more = [("time", 27, 8), ("max time", 35, 8), ("producer", 43, 8), ("producer epoch", 51, 2)];
@@ -208,10 +210,10 @@ pub fn lines(partition: i32, bytes: &[u8]) -> Vec<String> {
             Err(error) => format!("{error}"),
         };
         let payload = if payload.len() > 600 { format!("{} characters", payload.len()) } else { payload };
-        let _ = write!(line, ", crc {crc}, {payload}");
+        let _ = write!(line, ", crc {crc_is_valid}, {payload}");
         lines.push(line);
     }
-    let rest = bytes.len() - whole;
+    let rest = bytes.len() - complete_bytes;
     lines.push(format!("partition {partition}: {} batches, {rest} bytes of an incomplete one", lines.len()));
     lines
 }

@@ -41,7 +41,7 @@ pub fn create_key(keys: &Path) -> Result<EncodingKey> {
     Ok(EncodingKey::from_ec_der(&key.serialize_der()))
 }
 
-/// Creates the tokens, with times relative to now.
+/// Creates the initial SASL messages. The times in their tokens are relative to now.
 fn messages(signing: &EncodingKey) -> Result<Messages> {
     let now = i64::try_from(stopwatch::now_ms())? / 1_000;
     let valid = json!({
@@ -74,7 +74,8 @@ fn messages(signing: &EncodingKey) -> Result<Messages> {
     let (mut unsecured, mut signed) = (Vec::new(), Vec::new());
     let header = |algorithm, kid: Option<&str>| Header { kid: kid.map(str::to_owned), ..Header::new(algorithm) };
     let known = header(Algorithm::ES256, Some("one"));
-    let none = |claims: &Value| format!("{}.{}.", url(br#"{"alg":"none"}"#), url(claims.to_string().as_bytes()));
+    let unsigned_token =
+        |claims: &Value| format!("{}.{}.", url(br#"{"alg":"none"}"#), url(claims.to_string().as_bytes()));
     for (label, change) in changes {
         let mut claims = valid.clone();
         for (name, value) in change.as_object().into_iter().flatten() {
@@ -83,13 +84,13 @@ fn messages(signing: &EncodingKey) -> Result<Messages> {
                 value => claims[name] = value.clone(),
             }
         }
-        unsecured.push((label.to_owned(), message(&none(&claims))));
+        unsecured.push((label.to_owned(), message(&unsigned_token(&claims))));
         signed.push((label.to_owned(), message(&encode(&known, &claims, signing)?)));
     }
     let other = EncodingKey::from_ec_der(&KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?.serialize_der());
     let secret = EncodingKey::from_secret(b"secret");
     for (label, token) in [
-        ("no signature", none(&valid)),
+        ("no signature", unsigned_token(&valid)),
         ("another key", encode(&known, &valid, &other)?),
         ("another algorithm", encode(&header(Algorithm::HS256, Some("one")), &valid, &secret)?),
         ("an unknown key id", encode(&header(Algorithm::ES256, Some("new")), &valid, signing)?),
@@ -158,8 +159,8 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &Encodi
             client.connect_to_port(port);
             client.send(label, 1, &SaslHandshakeRequest::default().with_mechanism(s("OAUTHBEARER")))?;
             let mut is_rejected = false;
-            for token in [message.as_bytes(), CONFIRMATION] {
-                let request = SaslAuthenticateRequest::default().with_auth_bytes(Bytes::copy_from_slice(token));
+            for auth_bytes in [message.as_bytes(), CONFIRMATION] {
+                let request = SaslAuthenticateRequest::default().with_auth_bytes(Bytes::copy_from_slice(auth_bytes));
                 client.send_sorted(label, 2, &request, |it| {
                     is_rejected = !it.auth_bytes.is_empty();
                     // Round to minutes: the remaining lifetime depends on the time since the token was created.

@@ -124,7 +124,7 @@ impl Client {
         Ok(())
     }
 
-    /// Sends further requests to the listener on this port, logged in as `user` with the password `secret`.
+    /// Sends further requests to the listener on this port, logged in as `user` with the password "secret".
     pub fn log_in(&mut self, port: u16, user: &'static str) {
         self.connection = None;
         self.address = format!("127.0.0.1:{port}");
@@ -209,7 +209,7 @@ impl Client {
         Ok((broker.stop()?, self.normalizer))
     }
 
-    /// Returns the steps recorded since the last call.
+    /// Removes and returns the steps recorded so far.
     pub fn take_steps(&mut self) -> Vec<Step> {
         std::mem::take(&mut self.steps)
     }
@@ -382,7 +382,7 @@ impl Client {
         Ok(())
     }
 
-    /// Sends a request on a new connection without waiting: its response may depend on requests on other connections.
+    /// Sends a request on a new connection without waiting. Use it if the response depends on later requests.
     ///
     /// # Errors
     /// The broker does not accept the connection, or the request sets a field that this version lacks.
@@ -462,7 +462,7 @@ impl Client {
         let response = self.call(12, &request)?;
         let id = response.topics.first().map_or(Uuid::nil(), |topic| topic.topic_id);
         // Register the id with the normalizer now. Placeholders are numbered in order of first appearance, and the
-        // topic must get the same number for both brokers.
+        // topic must get the same placeholder for both brokers.
         self.normalizer.normalize(&id.to_string());
         Ok(id)
     }
@@ -484,20 +484,20 @@ impl Client {
                 .with_resource_name(requests::s(BARRIER_TOPIC))
                 .with_configuration_keys(Some(vec![requests::s("retention.ms")]));
             let describe = DescribeConfigsRequest::default().with_resources(vec![resource]);
-            let since = Stopwatch::start();
-            let mut changed = since;
+            let started = Stopwatch::start();
+            let mut last_sent = started;
             loop {
                 let response = self.call(4, &describe)?;
                 let seen = response.results.first().and_then(|result| result.configs.first());
                 if seen.and_then(|config| config.value.as_ref()).is_some_and(|it| **it == *value) {
                     break;
                 }
-                if since.left_of(TIMEOUT).is_none() {
+                if started.left_of(TIMEOUT).is_none() {
                     bail!("the broker did not apply a configuration change in time");
                 }
                 // Resend the change periodically: a controller failover may have lost it before it was committed.
-                if changed.left_of(RETRY_AFTER).is_none() {
-                    changed = Stopwatch::start();
+                if last_sent.left_of(RETRY_AFTER).is_none() {
+                    last_sent = Stopwatch::start();
                     self.call(1, &change)?;
                 }
                 crate::pause::short();
@@ -536,9 +536,9 @@ impl Client {
             Err(why) => return Ok(Err(why)),
         };
         let whole = body.clone();
-        let read = ResponseHeader::decode(&mut body, R::Response::header_version(version))
+        let decoded = ResponseHeader::decode(&mut body, R::Response::header_version(version))
             .and_then(|_| R::Response::decode(&mut body, version));
-        Ok(match read {
+        Ok(match decoded {
             Ok(response) if body.is_empty() => Ok(response),
             _ => Err(format!("cannot be decoded: {whole:?}")),
         })
@@ -560,9 +560,9 @@ mod tests {
 
     #[test]
     fn a_timeout_differs_from_a_closed_connection() {
-        let of = |kind: ErrorKind| failure(&anyhow::Error::new(io::Error::from(kind)).context("receiving"));
-        assert_eq!(of(ErrorKind::WouldBlock), "timed out");
-        assert_eq!(of(ErrorKind::UnexpectedEof), "closed");
-        assert_eq!(of(ErrorKind::ConnectionReset), "closed");
+        let describe = |kind: ErrorKind| failure(&anyhow::Error::new(io::Error::from(kind)).context("receiving"));
+        assert_eq!(describe(ErrorKind::WouldBlock), "timed out");
+        assert_eq!(describe(ErrorKind::UnexpectedEof), "closed");
+        assert_eq!(describe(ErrorKind::ConnectionReset), "closed");
     }
 }

@@ -16,6 +16,7 @@ type Quotas = &'static [(&'static str, Option<f64>)];
 type Filter = &'static [(&'static str, i8, Option<&'static str>)];
 
 const ALICE: Entity = &[("user", Some("alice"))];
+/// The default `ip` entity.
 const ANY_ADDRESS: Entity = &[("ip", None)];
 
 const ALTERATIONS: &[(&str, &[(Entity, Quotas)])] = &[
@@ -92,7 +93,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     }
     describe(client)?;
     // Remove all quotas, so that the tests that run after this one are not throttled.
-    let keys: Quotas = &[
+    let removals: Quotas = &[
         ("producer_byte_rate", None),
         ("consumer_byte_rate", None),
         ("request_percentage", None),
@@ -101,7 +102,8 @@ pub fn run(client: &mut Client) -> Result<()> {
     ];
     let (_, clients) = ALTERATIONS[2];
     let (_, addresses) = ALTERATIONS[3];
-    let entities: Vec<(Entity, Quotas)> = clients.iter().chain(addresses).map(|(entity, _)| (*entity, keys)).collect();
+    let entities: Vec<(Entity, Quotas)> =
+        clients.iter().chain(addresses).map(|(entity, _)| (*entity, removals)).collect();
     alter(client, "all removed", 1, &entities, false)?;
     client.settle()?;
     describe_all(client, "all removed")
@@ -133,6 +135,7 @@ fn alter(
     Ok(())
 }
 
+/// Sends DescribeClientQuotas with each of the `FILTERS`.
 fn describe(client: &mut Client) -> Result<()> {
     for (label, filter) in FILTERS {
         for (version, strict) in [(0, false), (1, true)] {

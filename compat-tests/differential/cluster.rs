@@ -59,7 +59,7 @@ pub fn run(client: &mut Client) -> Result<()> {
         ("none", Some(vec![])),
         ("one", Some(vec![of("f", &[0])])),
         ("no partitions", Some(vec![of("f", &[])])),
-        ("a wrong partition", Some(vec![of("f", &[99, -1])])),
+        ("unknown partitions", Some(vec![of("f", &[99, -1])])),
         ("unknown topic", Some(vec![of("nobody", &[0])])),
         ("empty name", Some(vec![of("", &[0])])),
     ] {
@@ -131,8 +131,8 @@ fn pages(client: &mut Client) -> Result<()> {
 /// # Errors
 /// The broker does not accept the connection.
 pub fn producers(client: &mut Client, topic: &str, partitions: &[i32]) -> Result<()> {
-    let topic_of = ProducersOf::default().with_name(name(topic)).with_partition_indexes(partitions.to_vec());
-    let request = DescribeProducersRequest::default().with_topics(vec![topic_of]);
+    let requested = ProducersOf::default().with_name(name(topic)).with_partition_indexes(partitions.to_vec());
+    let request = DescribeProducersRequest::default().with_topics(vec![requested]);
     let sort = |it: &mut kafka_protocol::messages::DescribeProducersResponse| {
         let parts = it.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         parts.for_each(|it| it.active_producers.sort_by_key(|it| it.producer_id.0));
@@ -163,7 +163,7 @@ fn alter_log_dirs(client: &mut Client) -> Result<()> {
             ("no path", vec![of("", &[("f", &[0])])]),
             ("a trailing slash", vec![of(&format!("{here}/"), &[("f", &[0])])]),
             ("a relative path", vec![of("data-0", &[("f", &[0])])]),
-            ("a wrong partition", vec![of(&here, &[("f", &[99])])]),
+            ("an unknown partition", vec![of(&here, &[("f", &[99])])]),
             ("a negative partition", vec![of(&here, &[("f", &[-1])])]),
             ("an unknown topic", vec![of(&here, &[("nobody", &[0])])]),
             ("an unknown topic, to an unknown directory", vec![of("/nowhere", &[("nobody", &[0])])]),
@@ -171,7 +171,7 @@ fn alter_log_dirs(client: &mut Client) -> Result<()> {
             ("an empty name", vec![of(&here, &[("", &[0])])]),
             ("a name too long to move", vec![of(&here, &[(&longest, &[0])])]),
             ("a name too long to move, to an unknown directory", vec![of("/nowhere", &[(&longest, &[0])])]),
-            ("the last of two directories counts", vec![of("/nowhere", &[("f", &[0])]), of(&here, &[("f", &[0])])]),
+            ("two directories, the unknown one first", vec![of("/nowhere", &[("f", &[0])]), of(&here, &[("f", &[0])])]),
             ("two directories, the unknown one last", vec![of(&here, &[("f", &[0])]), of("/nowhere", &[("f", &[0])])]),
             ("the metadata log", vec![of(&here, &[("__cluster_metadata", &[0])])]),
         ] {
@@ -196,7 +196,7 @@ fn log_dirs(client: &mut Client) -> Result<()> {
             ("two", Some(vec![of("f", &[0, 1]), of("f-other", &[0])])),
             ("twice", Some(vec![of("f", &[0, 0])])),
             ("no partitions", Some(vec![of("f", &[])])),
-            ("wrong partition", Some(vec![of("f", &[99, -1])])),
+            ("unknown partitions", Some(vec![of("f", &[99, -1])])),
             ("unknown topic", Some(vec![of("nobody", &[0])])),
             ("all", None),
         ] {
@@ -208,10 +208,11 @@ fn log_dirs(client: &mut Client) -> Result<()> {
                     dir.topics.sort_by(|a, b| a.name.cmp(&b.name));
                     dir.topics.iter_mut().for_each(|it| it.partitions.sort_by_key(|it| it.partition_index));
                     // Skip compressed and compacted topics: their sizes depend on the encoder and on the log cleaner.
-                    let packed = |name: &str| {
+                    let size_varies = |name: &str| {
                         ["pc-", "o", "p-zstd", "p-none", "p-compact"].iter().any(|it| name.starts_with(it))
                     };
-                    dir.topics.retain(|topic| !packed(&topic.name) && &**topic.name != super::client::BARRIER_TOPIC);
+                    dir.topics
+                        .retain(|topic| !size_varies(&topic.name) && &**topic.name != super::client::BARRIER_TOPIC);
                 }
             })?;
         }

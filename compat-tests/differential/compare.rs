@@ -29,7 +29,7 @@ pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> 
         LISTED.iter().map(|it| Ok((Regex::new(it.step)?, Regex::new(it.line)?))).collect::<Result<_>>()?;
     let mut used = vec![false; listed.len()];
     let mut faults = Vec::new();
-    let mut differ = 0;
+    let mut differing_steps = 0;
     for (expected, actual) in expected.iter().zip(actual) {
         ensure!(expected.label == actual.label, "expected step `{}`, got `{}`", expected.label, actual.label);
         if show {
@@ -47,7 +47,7 @@ pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> 
             }
             found.is_none()
         });
-        differ += usize::from(all > 0);
+        differing_steps += usize::from(all > 0);
         if !lines.is_empty() {
             let same = faults.iter_mut().find(|(_, of, _): &&mut (String, Vec<String>, usize)| *of == lines);
             match same {
@@ -60,26 +60,26 @@ pub fn compare(expected: &[Step], actual: &[Step], judged: Kind, show: bool) -> 
     if show {
         slow.iter().for_each(|step| println!("slow: {} ms `{}`", step.took_ms, step.label));
     }
-    let differing: usize = faults.iter().map(|(_, _, times)| times).sum();
+    let failed_steps: usize = faults.iter().map(|(_, _, times)| times).sum();
     let mut faults: Vec<String> = faults
         .into_iter()
         .map(|(label, lines, times)| format!("`{label}` and {} more like it\n    {}", times - 1, lines.join("\n    ")))
         .collect();
-    let has = |part: &str| expected.iter().any(|step| step.label.starts_with(part));
-    let own = OWN_SCRIPTS.into_iter().find(|part| has(part));
-    if judged == Kind::Ottla && (own.is_some() || has("cluster:")) {
-        let of =
+    let has_prefix = |part: &str| expected.iter().any(|step| step.label.starts_with(part));
+    let script = OWN_SCRIPTS.into_iter().find(|part| has_prefix(part));
+    if judged == Kind::Ottla && (script.is_some() || has_prefix("cluster:")) {
+        let script_of =
             |it: &Difference| OWN_SCRIPTS.into_iter().find(|part| it.step.trim_start_matches('^').starts_with(part));
-        let mine = |it: &Difference| of(it) == own;
-        for (it, _) in LISTED.iter().zip(&used).filter(|(it, used)| mine(it) && !**used) {
+        let applies = |it: &Difference| script_of(it) == script;
+        for (it, _) in LISTED.iter().zip(&used).filter(|(it, used)| applies(it) && !**used) {
             faults.push(format!("the listed difference `{}` `{}` ({}) no longer occurs", it.step, it.line, it.reason));
         }
     }
     if faults.is_empty() {
-        return Ok(format!("{} responses compared, {differ} with listed differences", actual.len()));
+        return Ok(format!("{} responses compared, {differing_steps} with listed differences", actual.len()));
     }
     faults.truncate(PRINTED);
-    bail!("{differing} of {} responses differ (-: Apache Kafka, +: under test)\n{}", actual.len(), faults.join("\n"))
+    bail!("{failed_steps} of {} responses differ (-: Apache Kafka, +: under test)\n{}", actual.len(), faults.join("\n"))
 }
 
 /// Checks that the script sends every advertised version of every API.

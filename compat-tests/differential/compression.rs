@@ -55,14 +55,14 @@ fn gzip(records: &[u8]) -> Result<Streams> {
     let crc = wrong.len() - 8;
     wrong.iter_mut().skip(crc).take(1).for_each(|byte| *byte ^= 1);
     Ok(vec![
-        ("as usual", whole.clone()),
+        ("default settings", whole.clone()),
         ("bytes after its end", [&whole[..], b"more"].concat()),
         ("many bytes after its end", [&whole[..], &[7; 100]].concat()),
         ("two members", [member(first)?, member(second)?].concat()),
         ("a trailing empty member", [whole.clone(), member(b"")?].concat()),
         ("a wrong checksum", wrong),
-        ("no checksum", cut(&whole, 8)),
-        ("an incomplete checksum", cut(&whole, 2)),
+        ("no trailer", cut(&whole, 8)),
+        ("an incomplete trailer", cut(&whole, 2)),
     ])
 }
 
@@ -99,7 +99,7 @@ fn lz4(records: &[u8]) -> Result<Streams> {
     legacy.extend(u32::try_from(block.len())?.to_le_bytes());
     legacy.extend(block);
     Ok(vec![
-        ("as usual", whole.clone()),
+        ("default settings", whole.clone()),
         ("linked blocks", frame(FrameInfo::new().block_mode(BlockMode::Linked), records)?),
         ("checksums of blocks", frame(plain().block_checksums(true), records)?),
         ("a checksum of the content", frame(plain().content_checksum(true), records)?),
@@ -116,12 +116,12 @@ fn zstd(records: &[u8]) -> Result<Streams> {
     let frame = |bytes: &[u8]| zstd::encode_all(bytes, 3);
     let whole = frame(records)?;
     let (first, second) = records.split_at(records.len() / 2);
-    let mut checked = zstd::Encoder::new(Vec::new(), 3)?;
-    checked.include_checksum(true)?;
-    checked.write_all(records)?;
+    let mut with_checksum = zstd::Encoder::new(Vec::new(), 3)?;
+    with_checksum.include_checksum(true)?;
+    with_checksum.write_all(records)?;
     Ok(vec![
-        ("as usual", whole.clone()),
-        ("with a checksum", checked.finish()?),
+        ("default settings", whole.clone()),
+        ("with a checksum", with_checksum.finish()?),
         ("two frames", [frame(first)?, frame(second)?].concat()),
         ("a leading skippable frame", [&b"\x50\x2a\x4d\x18\x04\0\0\0skip"[..], &whole].concat()),
         ("bytes after its end", [&whole[..], b"more"].concat()),

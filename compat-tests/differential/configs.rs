@@ -8,6 +8,7 @@ use kafka_protocol::messages::{AlterConfigsRequest, DescribeConfigsRequest, Desc
 use super::client::Client;
 use super::requests::{s, set, topic, topic_with};
 
+/// Resource type (2 topic, 4 broker, 8 broker logger, 16 client metrics, 32 group) and resource name.
 type Resource<'a> = (i8, &'a str);
 
 const RESOURCES: &[Resource<'_>] = &[
@@ -57,6 +58,7 @@ pub fn prepare(client: &mut Client) -> Result<()> {
     ])
 }
 
+/// Sends a DescribeConfigs request for one resource.
 fn one(
     client: &mut Client,
     label: &str,
@@ -105,7 +107,7 @@ pub fn describe(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Resource type, resource name, key, operation, value.
+/// Resource type, resource name, key, operation (0 set, 1 delete, 2 append, 3 subtract), value.
 const CHANGES: &[(i8, &str, &str, i8, Option<&str>)] = &[
     (2, "c-plain", "retention.ms", 0, Some("10000")),
     (2, "c-plain", "retention.ms", 0, Some("-1")),
@@ -282,9 +284,9 @@ fn incremental(client: &mut Client) -> Result<()> {
             v,
             &set(2, "c-plain", &[("retention.ms", 0, Some("5")), ("segment.ms", 0, Some("x"))]),
         )?;
-        let mut both = set(2, "c-plain", &[("retention.ms", 0, Some("5"))]);
-        both.resources.extend(set(2, "c-plain", &[("segment.ms", 0, Some("5"))]).resources);
-        client.send_sorted("a resource twice", v, &both, |it| {
+        let mut same_resource_twice = set(2, "c-plain", &[("retention.ms", 0, Some("5"))]);
+        same_resource_twice.resources.extend(set(2, "c-plain", &[("segment.ms", 0, Some("5"))]).resources);
+        client.send_sorted("a resource twice", v, &same_resource_twice, |it| {
             it.responses.sort_by(|a, b| a.resource_name.cmp(&b.resource_name))
         })?;
         let mut two = set(2, "c-plain", &[("retention.ms", 0, Some("8"))]);

@@ -137,9 +137,9 @@ fn rejected(client: &mut Client) -> Result<()> {
     let id = client.id(TOPIC)?;
     let good = joins("refused", "me", &[TOPIC]);
     let bad = [
-        ("no group", good.clone().with_group_id(GroupId(s("")))),
+        ("an empty group id", good.clone().with_group_id(GroupId(s("")))),
         ("a blank group", good.clone().with_group_id(GroupId(s("  ")))),
-        ("no member id, at an epoch", heartbeat("refused", "", 3)),
+        ("no member id, at a positive epoch", heartbeat("refused", "", 3)),
         ("no member id, leaving", heartbeat("refused", "", -1)),
         ("a blank member id, leaving", heartbeat("refused", " ", -1)),
         ("an empty instance id", good.clone().with_instance_id(Some(s("")))),
@@ -164,7 +164,7 @@ fn rejected(client: &mut Client) -> Result<()> {
     }
     // Send this only in v1, where the client must generate the member id. In v0 an empty id is valid.
     send(client, "joins without a member id", &good.with_member_id(s("")))?;
-    describe(client, "no group", "refused")?;
+    describe(client, "an unknown group", "refused")?;
     describe(client, "of an empty name", "")?;
     for version in 0..=1 {
         client.send("an empty group list", version, &describes(&[]))?;
@@ -177,11 +177,11 @@ fn rejected(client: &mut Client) -> Result<()> {
 /// rejected.
 fn one_member(client: &mut Client, version: i16) -> Result<()> {
     let (id, group) = (client.id(TOPIC)?, &format!("c-alone-{version}"));
-    let named = |request: ConsumerGroupHeartbeatRequest| match version {
+    let for_version = |request: ConsumerGroupHeartbeatRequest| match version {
         0 => request.with_member_id(s("")),
         _ => request,
     };
-    let Some(joined) = send_version(client, "joins", version, &named(joins(group, "me", &[TOPIC])))? else {
+    let Some(joined) = send_version(client, "joins", version, &for_version(joins(group, "me", &[TOPIC])))? else {
         return Ok(());
     };
     let member = joined.member_id.unwrap_or_default();
@@ -195,7 +195,7 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
         ("a future epoch", heartbeat(group, me, 3)),
         ("a stale epoch", heartbeat(group, me, 1)),
         ("a stale epoch, with its partitions", owns(heartbeat(group, me, 1), &[(id, all)])),
-        ("the previous epoch", heartbeat(group, me, 0).with_member_epoch(1)),
+        ("a stale epoch again", heartbeat(group, me, 0).with_member_epoch(1)),
         ("an unknown member", heartbeat(group, "stranger", 2)),
         ("an unknown member leaves", heartbeat(group, "stranger", -1)),
         ("an unknown instance id", heartbeat(group, me, 2).with_instance_id(Some(s("one")))),
@@ -331,51 +331,51 @@ fn several_topics(client: &mut Client) -> Result<()> {
 /// Static members leave temporarily, return, are replaced and are fenced.
 fn static_members(client: &mut Client) -> Result<()> {
     let (id, group) = (client.id(TOPIC)?, "c-static");
-    let of = |request: ConsumerGroupHeartbeatRequest, instance: &str| request.with_instance_id(Some(s(instance)));
+    let as_static = |request: ConsumerGroupHeartbeatRequest, who: &str| request.with_instance_id(Some(s(who)));
     let steps = [
-        ("joins", of(joins(group, "a1", &[TOPIC]), "a")),
-        ("another with the instance id", of(joins(group, "a2", &[TOPIC]), "a")),
-        ("heartbeat", of(heartbeat(group, "a1", 2), "a")),
+        ("joins", as_static(joins(group, "a1", &[TOPIC]), "a")),
+        ("another with the instance id", as_static(joins(group, "a2", &[TOPIC]), "a")),
+        ("heartbeat", as_static(heartbeat(group, "a1", 2), "a")),
         ("heartbeat without the instance id", heartbeat(group, "a1", 2)),
-        ("heartbeat of the other", of(heartbeat(group, "a2", 2), "a")),
-        ("another leaves", of(heartbeat(group, "a2", -1), "a")),
-        ("leaves temporarily", of(heartbeat(group, "a1", -2), "a")),
+        ("heartbeat of the other", as_static(heartbeat(group, "a2", 2), "a")),
+        ("another leaves", as_static(heartbeat(group, "a2", -1), "a")),
+        ("leaves temporarily", as_static(heartbeat(group, "a1", -2), "a")),
     ];
     for (label, request) in &steps {
         send(client, label, request)?;
     }
     describe(client, "left temporarily", group)?;
     let steps = [
-        ("heartbeat after a temporary leave", of(heartbeat(group, "a1", 2), "a")),
-        ("leaves temporarily again", of(heartbeat(group, "a1", -2), "a")),
-        ("a second member joins", of(joins(group, "b1", &[TOPIC]), "b")),
+        ("heartbeat after a temporary leave", as_static(heartbeat(group, "a1", 2), "a")),
+        ("leaves temporarily again", as_static(heartbeat(group, "a1", -2), "a")),
+        ("a second member joins", as_static(joins(group, "b1", &[TOPIC]), "b")),
     ];
     for (label, request) in &steps {
         send(client, label, request)?;
     }
     describe(client, "one left temporarily, another waits", group)?;
     let steps = [
-        ("returns", of(joins(group, "a2", &[TOPIC]), "a")),
-        ("the replaced member", of(heartbeat(group, "a1", 2), "a")),
-        ("the replaced member leaves", of(heartbeat(group, "a1", -1), "a")),
-        ("gets the partitions to revoke", of(heartbeat(group, "a2", 3), "a")),
-        ("heartbeat at the previous epoch", of(heartbeat(group, "a2", 2), "a")),
-        ("revokes partitions", of(owns(heartbeat(group, "a2", 2), &[(id, &[0, 1])]), "a")),
-        ("the second gets the assignment", of(heartbeat(group, "b1", 3), "b")),
+        ("returns", as_static(joins(group, "a2", &[TOPIC]), "a")),
+        ("the replaced member", as_static(heartbeat(group, "a1", 2), "a")),
+        ("the replaced member leaves", as_static(heartbeat(group, "a1", -1), "a")),
+        ("gets the partitions to revoke", as_static(heartbeat(group, "a2", 3), "a")),
+        ("heartbeat at the previous epoch", as_static(heartbeat(group, "a2", 2), "a")),
+        ("revokes partitions", as_static(owns(heartbeat(group, "a2", 2), &[(id, &[0, 1])]), "a")),
+        ("the second gets the assignment", as_static(heartbeat(group, "b1", 3), "b")),
     ];
     for (label, request) in &steps {
         send(client, label, request)?;
     }
     describe(client, "returned", group)?;
     let steps = [
-        ("leaves temporarily", of(heartbeat(group, "a2", -2), "a")),
-        ("returns with the same subscription", of(joins(group, "a2", &[TOPIC]), "a")),
-        ("returns with another subscription", of(joins(group, "a3", &[OTHER]), "a")),
-        ("leaves temporarily", of(heartbeat(group, "a2", -2), "a")),
-        ("returns with another subscription", of(joins(group, "a3", &[OTHER]), "a")),
-        ("the second heartbeats after the subscription change", of(heartbeat(group, "b1", 3), "b")),
-        ("leaves permanently", of(heartbeat(group, "a3", -1), "a")),
-        ("leaves permanently", of(heartbeat(group, "b1", -1), "b")),
+        ("leaves temporarily", as_static(heartbeat(group, "a2", -2), "a")),
+        ("returns with the same subscription", as_static(joins(group, "a2", &[TOPIC]), "a")),
+        ("joins while the instance id is in use", as_static(joins(group, "a3", &[OTHER]), "a")),
+        ("leaves temporarily", as_static(heartbeat(group, "a2", -2), "a")),
+        ("returns with another subscription", as_static(joins(group, "a3", &[OTHER]), "a")),
+        ("the second heartbeats after the subscription change", as_static(heartbeat(group, "b1", 3), "b")),
+        ("leaves permanently", as_static(heartbeat(group, "a3", -1), "a")),
+        ("leaves permanently", as_static(heartbeat(group, "b1", -1), "b")),
     ];
     for (label, request) in &steps {
         send(client, label, request)?;
@@ -442,7 +442,7 @@ fn offsets(client: &mut Client) -> Result<()> {
     send(client, "the other gets the assignment", &heartbeat(group, "b", 3))?;
     client.send("the other", 9, &OffsetCommit(commit(group, "b", 3, 30)))?;
     client.send("the other at its previous epoch", 9, &OffsetCommit(commit(group, "b", 2, 30)))?;
-    let forget = |topic: &str| {
+    let delete_offsets = |topic: &str| {
         use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
         let topic = OffsetDeleteRequestTopic::default()
             .with_name(name(topic))
@@ -451,15 +451,15 @@ fn offsets(client: &mut Client) -> Result<()> {
             .with_group_id(GroupId(s(group)))
             .with_topics(vec![topic])
     };
-    client.send("of a topic that is consumed", 0, &forget(TOPIC))?;
-    client.send("of another topic", 0, &forget(OTHER))?;
+    client.send("of a topic that is consumed", 0, &delete_offsets(TOPIC))?;
+    client.send("of another topic", 0, &delete_offsets(OTHER))?;
     for member in ["a", "b"] {
         send(client, "leaves", &heartbeat(group, member, -1))?;
     }
     client.send("as a non-member of an empty group", 9, &OffsetCommit(commit(group, "", -1, 40)))?;
     client.send("as a member that has left", 9, &OffsetCommit(commit(group, "a", 3, 50)))?;
     client.send("as a non-member of an empty group", 9, &OffsetFetch(fetch(group, None, -1)))?;
-    client.send("of an empty group", 0, &forget(TOPIC))?;
+    client.send("of an empty group", 0, &delete_offsets(TOPIC))?;
     Ok(())
 }
 
@@ -472,7 +472,7 @@ fn rebalance_timeout(client: &mut Client) -> Result<()> {
     until_epoch(client, group, 4)?;
     describe(client, "one member was removed", group)?;
     send(client, "too late", &owns(heartbeat(group, "a", 2), &[]))?;
-    send(client, "keeps its partitions", &heartbeat(group, "b", 3))?;
+    send(client, "the remaining member gets the partitions", &heartbeat(group, "b", 3))?;
     send(client, "leaves", &heartbeat(group, "b", -1))?;
     Ok(())
 }
@@ -503,7 +503,7 @@ fn group_configs(client: &mut Client) -> Result<()> {
     describe(client, "a new target assignment", group)?;
     client.call(1, &set(GROUP, group, &[("consumer.heartbeat.interval.ms", 1, None)]))?;
     client.settle()?;
-    send(client, "gets the heartbeat interval again", &heartbeat(group, "a", 2))?;
+    send(client, "gets the default heartbeat interval", &heartbeat(group, "a", 2))?;
     for member in ["a", "b"] {
         send(client, "leaves", &heartbeat(group, member, -1))?;
     }

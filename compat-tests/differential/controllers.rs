@@ -33,9 +33,10 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
     let client = &mut client;
     client.start_part("controller");
     client.create(&[assigned("led", &[(0, &[NODE])])])?;
-    let led = client.id("led")?;
-    let cluster = client.cluster_id()?;
+    let topic_id = client.id("led")?;
+    let cluster_id = client.cluster_id()?;
     configs::prepare(client)?;
+    // Set a cluster-wide and a per-broker config (resource type 4 is BROKER).
     client.call(1, &set(4, "", &[("log.cleaner.backoff.ms", 0, Some("14000"))]))?;
     client.call(1, &set(4, "7", &[("background.threads", 0, Some("9"))]))?;
     client.settle()?;
@@ -52,10 +53,10 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
         }
     }
     quorums::quorum(client, "controller")?;
-    metadata_log(client, &cluster, epoch)?;
-    snapshots(client, &cluster)?;
+    metadata_log(client, &cluster_id, epoch)?;
+    snapshots(client, &cluster_id)?;
     brokers(client)?;
-    partitions(client, led)?;
+    partitions(client, topic_id)?;
     envelopes(client)?;
     configs::describe(client)?;
     Ok(client.take_steps())
@@ -63,7 +64,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
 
 fn metadata_log(client: &mut Client, cluster: &str, current_epoch: i32) -> Result<()> {
     for v in [13, 15, 16, 17] {
-        for (label, id, partition, offset, epoch, last, cluster_id) in [
+        for (label, topic_id, partition, offset, epoch, last_fetched_epoch, cluster_id) in [
             ("far after the log end offset", METADATA_LOG, 0, 1 << 40, current_epoch, current_epoch, cluster),
             ("below zero", METADATA_LOG, 0, -5, current_epoch, current_epoch, cluster),
             ("without an epoch", METADATA_LOG, 0, 0, -1, 0, cluster),
@@ -80,9 +81,9 @@ fn metadata_log(client: &mut Client, cluster: &str, current_epoch: i32) -> Resul
                 .with_partition(partition)
                 .with_fetch_offset(offset)
                 .with_current_leader_epoch(epoch)
-                .with_last_fetched_epoch(last)
+                .with_last_fetched_epoch(last_fetched_epoch)
                 .with_partition_max_bytes(1 << 20);
-            let topic = FetchTopic::default().with_topic_id(id).with_partitions(vec![part]);
+            let topic = FetchTopic::default().with_topic_id(topic_id).with_partitions(vec![part]);
             let request = FetchRequest::default()
                 .with_cluster_id(Some(s(cluster_id)))
                 .with_max_wait_ms(0)
@@ -165,12 +166,12 @@ fn brokers(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-fn partitions(client: &mut Client, led: Uuid) -> Result<()> {
+fn partitions(client: &mut Client, topic_id: Uuid) -> Result<()> {
     for v in 2..=3 {
         for (label, broker, epoch, id, partition, leader_epoch) in [
-            ("by an unknown broker", UNKNOWN_BROKER, 0, led, 0, 0),
-            ("with a stale broker epoch", NODE, 0, led, 0, 0),
-            ("with a future broker epoch", NODE, 1 << 40, led, 0, 0),
+            ("by an unknown broker", UNKNOWN_BROKER, 0, topic_id, 0, 0),
+            ("with a stale broker epoch", NODE, 0, topic_id, 0, 0),
+            ("with a future broker epoch", NODE, 1 << 40, topic_id, 0, 0),
         ] {
             let mut part = PartitionData::default()
                 .with_partition_index(partition)
@@ -195,12 +196,12 @@ fn partitions(client: &mut Client, led: Uuid) -> Result<()> {
 fn envelopes(client: &mut Client) -> Result<()> {
     // Encode User:ANONYMOUS as DefaultPrincipalData v0: version, type, name, token flag (false), no tagged fields.
     let principal = Bytes::from_static(b"\0\0\x05User\x0aANONYMOUS\0\0");
-    let whole = frame(5, 9, &MetadataRequest::default())?;
-    let metadata = Bytes::copy_from_slice(whole.get(4..).unwrap_or_default());
+    let framed = frame(5, 9, &MetadataRequest::default())?;
+    let metadata_request = Bytes::copy_from_slice(framed.get(4..).unwrap_or_default());
     for (label, data, principal, host) in [
-        ("an API that is not forwarded", metadata.clone(), Some(principal.clone()), &[127, 0, 0, 1][..]),
-        ("no principal", metadata.clone(), None, &[127, 0, 0, 1]),
-        ("a malformed principal", metadata, Some(Bytes::from_static(b"\0\x09xx")), &[127, 0, 0, 1]),
+        ("an API that is not forwarded", metadata_request.clone(), Some(principal.clone()), &[127, 0, 0, 1][..]),
+        ("no principal", metadata_request.clone(), None, &[127, 0, 0, 1]),
+        ("a malformed principal", metadata_request, Some(Bytes::from_static(b"\0\x09xx")), &[127, 0, 0, 1]),
     ] {
         let request = EnvelopeRequest::default()
             .with_request_data(data)

@@ -1,5 +1,5 @@
-//! AlterUserScramCredentials and DescribeUserScramCredentials, and the responses of a node that requires no login, has
-//! no authorizer and issues no delegation tokens.
+//! AlterUserScramCredentials and DescribeUserScramCredentials. Also sends SASL, ACL and delegation token requests to a
+//! node that requires no login, has no authorizer and issues no delegation tokens.
 
 use anyhow::Result;
 use bytes::Bytes;

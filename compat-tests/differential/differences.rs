@@ -2,8 +2,8 @@
 
 /// A line that may appear in only one broker's response. Responses are compared as text, line by line.
 pub struct Difference {
-    /// Regular expression for the label of the step. Labels of steps on a cluster begin with `three:` or `trouble:`,
-    /// those on the controller listener with `controller:`.
+    /// Regular expression for the label of the step. Label prefixes include `three:` (a cluster of three nodes),
+    /// `trouble:` (a degraded partition of `__consumer_offsets`) and `controller:` (the controller listener).
     pub step: &'static str,
     /// Regular expression for the line.
     pub line: &'static str,
@@ -27,17 +27,18 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^headers: Metadata 1 with a list of length -2$",
         line: r"",
-        reason: "An array with a length below -1 is malformed and closes the connection; Apache Kafka reads it as null.",
+        reason: "Ottla closes the connection if an array length is below -1; Apache Kafka reads the array as null.",
     },
     Difference {
         step: r"CreateTopics v. timeout 0$",
         line: r"error_(code|message)",
-        reason: "A timeout of 0 is accepted, since the response is ready immediately.",
+        reason: "Ottla accepts a timeout of 0, since its response is ready immediately.",
     },
     Difference {
         step: r"Metadata v1[23] by id zero$",
         line: r"^(topics\[0\]\.)?error_code: ",
-        reason: "A topic with neither name nor id is an INVALID_REQUEST; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "Ottla returns INVALID_REQUEST for a topic with neither name nor id; Apache Kafka fails with \
+                 UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"Metadata v[0-9]+ (auto-created|by id with another name)$",
@@ -58,17 +59,19 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"Fetch v[0-9]+ (partition )?max -1$",
         line: r"",
-        reason: "A negative limit is treated as 0; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "Ottla treats a negative limit as 0; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"Fetch v[0-9]+ isolation (2|-1)$",
         line: r"",
-        reason: "An unknown isolation level means read_uncommitted; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "Ottla treats an unknown isolation level as read_uncommitted; Apache Kafka fails with \
+                 UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"ListOffsets v[0-9]+ .* isolation (2|-1) ",
         line: r"",
-        reason: "An unknown isolation level means read_uncommitted; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "Ottla treats an unknown isolation level as read_uncommitted; Apache Kafka fails with \
+                 UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"after deletions many segments, time",
@@ -79,7 +82,8 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"DescribeTopicPartitions v0 (limit [0-9-]+ empty name|one of each)$",
         line: r"",
-        reason: "An empty name is an INVALID_TOPIC_EXCEPTION for that topic; Apache Kafka fails on the whole request.",
+        reason: "Ottla returns INVALID_TOPIC_EXCEPTION only for the topic with the empty name; Apache Kafka fails \
+                 the whole request.",
     },
     Difference {
         step: r"DescribeConfigs v[34] .* documentation true$",
@@ -89,12 +93,12 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"Configs v[0-9]+ ( |changed |after all changes |validate only )?8 |AlterConfigs v. (validate only )?logger$",
         line: r"",
-        reason: "Log levels cannot change at run time: RUST_LOG sets them at startup.",
+        reason: "Ottla's log levels cannot change at run time: RUST_LOG sets them at startup.",
     },
     Difference {
         step: r"DescribeConfigs v[0-9]+ (.* (0|1|3|99|-1) x |one of each|two of each|texts that are no UTF-8|Resources.ConfigurationKeys null)",
         line: r"error_?message: .(This most likely|Unexpected resource type)",
-        reason: "The error message names the unknown resource type; that of Apache Kafka is generic.",
+        reason: "Ottla's error message names the unknown resource type; Apache Kafka's is generic.",
     },
     Difference {
         step: r"IncrementalAlterConfigs v. (validate only )?4 7 metric\.reporters 2 ",
@@ -104,12 +108,13 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^groups: FindCoordinator v[1-6] (no such kind|below)$",
         line: r"error_message",
-        reason: "The error message names the unknown coordinator type; that of Apache Kafka is generic.",
+        reason: "Ottla's error message names the unknown coordinator type; Apache Kafka's is generic.",
     },
     Difference {
         step: r"^consumers: OffsetFetch v9 without a member$",
         line: r"error_code",
-        reason: "A member epoch without a member id is an UNKNOWN_MEMBER_ID; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "Ottla returns UNKNOWN_MEMBER_ID for a member epoch without a member id; Apache Kafka fails with \
+                 UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"^groups: OffsetFetch v1 in-stable None$",
@@ -126,7 +131,8 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^controller: FetchSnapshot v[01] (one that|another|an epoch)",
         line: r"",
-        reason: "A missing snapshot is a partition-level error; Apache Kafka fails with UNKNOWN_SERVER_ERROR.",
+        reason: "Ottla returns a partition-level error for a missing snapshot; Apache Kafka fails with \
+                 UNKNOWN_SERVER_ERROR.",
     },
     Difference {
         step: r"^controller: DescribeCluster v0 endpoints 1$",

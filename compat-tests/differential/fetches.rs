@@ -35,7 +35,7 @@ pub fn write_indexed(client: &mut Client, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// Looks up each record by offset and by timestamp.
+/// Looks up each record by offset and by timestamp. `when` is a prefix for the labels of the steps.
 pub fn each_offset(client: &mut Client, topic: &str, when: &str) -> Result<()> {
     for offset in 0..INDEXED + INDEXED / 3 {
         let one = part(0, offset).with_partition_max_bytes(1);
@@ -109,20 +109,20 @@ fn single(client: &mut Client) -> Result<()> {
         client.fetch("unknown partition", v, &versioned(vec![part(9, 0), part(0, 15)]))?;
         client.fetch("negative partition", v, &versioned(vec![part(-1, 0)]))?;
         client.fetch("empty partition", v, &versioned(vec![part(2, 0)]))?;
-        client.fetch("empty partition above its end", v, &versioned(vec![part(2, 1)]))?;
+        client.fetch("offset above the end of an empty partition", v, &versioned(vec![part(2, 1)]))?;
         client.fetch("partition twice", v, &versioned(vec![part(0, 15), part(0, 12)]))?;
         client.fetch("no partitions", v, &versioned(vec![]))?;
         client.fetch("no topics", v, &versioned(vec![]).with_topics(vec![]))?;
         let mut twice = versioned(vec![part(0, 15)]);
         twice.topics.extend(versioned(vec![part(1, 15)]).topics);
         client.fetch("topic twice", v, &twice)?;
-        let wrong =
+        let unknown =
             if v < 13 { fetch("nobody", vec![part(0, 0)]) } else { by_id(versioned(vec![part(0, 0)]), UNKNOWN_ID) };
-        client.fetch("unknown topic", v, &wrong)?;
+        client.fetch("unknown topic", v, &unknown)?;
         let none = if v < 13 { fetch("", vec![part(0, 0)]) } else { by_id(versioned(vec![part(0, 0)]), Uuid::nil()) };
         client.fetch("empty topic name or id", v, &none)?;
         let mut mixed = versioned(vec![part(0, 15)]);
-        mixed.topics.extend(wrong.topics.clone());
+        mixed.topics.extend(unknown.topics.clone());
         client.fetch("known and unknown topic", v, &mixed)?;
         for epoch in [0, 1, 100, -1, -2] {
             client.fetch(
@@ -142,7 +142,7 @@ fn single(client: &mut Client) -> Result<()> {
                 )?;
             }
             let above_end = part(0, 30).with_last_fetched_epoch(0);
-            client.fetch("last fetched epoch above the end", v, &versioned(vec![above_end]))?;
+            client.fetch("offset above the end, with a last fetched epoch", v, &versioned(vec![above_end]))?;
         }
         for replica in [-2, 7, 8, 100] {
             let request = versioned(vec![part(0, 15)]);
@@ -181,9 +181,9 @@ fn sessions(client: &mut Client) -> Result<()> {
             request
         };
         let Some(first) = client.fetch("opens a session", v, &start(v))? else { continue };
-        let id = first.session_id;
+        let session_id = first.session_id;
         let next = |epoch: i32, topics: Vec<FetchTopic>| {
-            start(v).with_topics(topics).with_session_id(id).with_session_epoch(epoch)
+            start(v).with_topics(topics).with_session_id(session_id).with_session_epoch(epoch)
         };
         let forget = |topic: &str, id: Uuid, partitions: &[i32]| {
             let it = ForgottenTopic::default().with_partitions(partitions.to_vec());
@@ -224,9 +224,17 @@ fn sessions(client: &mut Client) -> Result<()> {
         client.fetch("again out of range", v, &next(13, vec![]))?;
         client.fetch("adds an unknown partition", v, &next(14, versioned(v, f, "f", vec![part(77, 0)]).topics))?;
         if v >= 13 {
-            client.fetch("by name after ids", 12, &next(15, vec![]).with_session_id(id))?;
+            client.fetch(
+                "topic names in a session that uses ids",
+                12,
+                &next(15, vec![]).with_session_id(session_id),
+            )?;
         } else {
-            client.fetch("by id after names", 13, &next(15, vec![]).with_session_id(id))?;
+            client.fetch(
+                "topic ids in a session that uses names",
+                13,
+                &next(15, vec![]).with_session_id(session_id),
+            )?;
         }
         client.fetch("continues after mixing names and ids", v, &next(16, vec![]))?;
         client.fetch("closes the session", v, &next(-1, vec![]))?;

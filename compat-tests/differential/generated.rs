@@ -1,5 +1,5 @@
-//! Requests generated from Kafka's schemas for every API and version: with defaults, with each nullable field null, and
-//! with one and two elements in every list.
+//! Requests generated from Kafka's schemas for every version of the APIs in `APIS`: with defaults, with each nullable
+//! field null, and with one and two elements in every list.
 
 use anyhow::Result;
 use uuid::Uuid;
@@ -124,10 +124,11 @@ fn nulls(fields: &[Field], version: i16, path: &str, found: &mut Vec<String>) {
     }
 }
 
+/// Builds a struct from the fields that exist in `fill.version`.
 fn group(fields: &[Field], fill: Fill<'_>, path: &str) -> Value {
-    let here = fields.iter().filter(|field| field.versions.has(fill.version));
+    let present = fields.iter().filter(|field| field.versions.has(fill.version));
     Value::Struct(
-        here.map(|field| (field.name.clone(), value(field, fill, &format!("{path}{}", field.name)))).collect(),
+        present.map(|field| (field.name.clone(), value(field, fill, &format!("{path}{}", field.name)))).collect(),
     )
 }
 
@@ -168,6 +169,7 @@ impl<'a> Names<'a> {
     }
 }
 
+/// Builds one element of a list.
 fn one(kind: &FieldType, field: &Field, fill: Fill<'_>, path: &str) -> Value {
     match kind {
         FieldType::Struct(_, fields) => group(fields, fill, path),

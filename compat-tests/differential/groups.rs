@@ -55,34 +55,34 @@ fn coordinator(client: &mut Client, version: i16) -> Result<()> {
 /// rejected.
 fn one_member(client: &mut Client, version: i16) -> Result<()> {
     let group = &format!("alone-{version}");
-    let plain = join(group, "", &["range", "roundrobin"]);
-    let plain = if version == 0 { plain.with_rebalance_timeout_ms(-1) } else { plain };
+    let valid_join = join(group, "", &["range", "roundrobin"]);
+    let valid_join = if version == 0 { valid_join.with_rebalance_timeout_ms(-1) } else { valid_join };
     for (label, timeout) in [("too short a session", 1), ("too long a session", 10_000_000)] {
-        client.send(label, version, &plain.clone().with_session_timeout_ms(timeout))?;
+        client.send(label, version, &valid_join.clone().with_session_timeout_ms(timeout))?;
     }
-    client.send("no protocols", version, &plain.clone().with_protocols(vec![]))?;
-    client.send("no protocol type", version, &plain.clone().with_protocol_type(s("")))?;
-    client.send("an unknown member", version, &plain.clone().with_member_id(s("stranger")))?;
-    let Some(mut joined) = client.send("joins", version, &plain)? else { return Ok(()) };
+    client.send("no protocols", version, &valid_join.clone().with_protocols(vec![]))?;
+    client.send("no protocol type", version, &valid_join.clone().with_protocol_type(s("")))?;
+    client.send("an unknown member", version, &valid_join.clone().with_member_id(s("stranger")))?;
+    let Some(mut joined) = client.send("joins", version, &valid_join)? else { return Ok(()) };
     if version >= 4 {
-        let again = plain.clone().with_member_id(joined.member_id.clone());
+        let again = valid_join.clone().with_member_id(joined.member_id.clone());
         let Some(again) = client.send("joins again", version, &again)? else { return Ok(()) };
         joined = again;
     }
     let member = joined.member_id.as_str();
     describe(client, "before it syncs", group)?;
     let v = version.min(5);
-    let name_it =
+    let add_protocol =
         |request: SyncGroupRequest| if v >= 5 { with_protocol(request, "consumer", "range") } else { request };
-    client.send("a stale generation", v, &name_it(sync(group, member, 7, &[])))?;
-    client.send("an unknown member", v, &name_it(sync(group, "stranger", 1, &[])))?;
+    client.send("a stale generation", v, &add_protocol(sync(group, member, 7, &[])))?;
+    client.send("an unknown member", v, &add_protocol(sync(group, "stranger", 1, &[])))?;
     if v >= 5 {
         client.send("without a protocol", v, &sync(group, member, 1, &[]))?;
         client.send("another protocol type", v, &with_protocol(sync(group, member, 1, &[]), "connect", "range"))?;
         client.send("another protocol", v, &with_protocol(sync(group, member, 1, &[]), "consumer", "roundrobin"))?;
     }
-    client.send("gets the assignment", v, &name_it(sync(group, member, 1, &[member])))?;
-    client.send("gets the assignment again", v, &name_it(sync(group, member, 1, &[])))?;
+    client.send("gets the assignment", v, &add_protocol(sync(group, member, 1, &[member])))?;
+    client.send("gets the assignment again", v, &add_protocol(sync(group, member, 1, &[])))?;
     describe(client, "stable", group)?;
     let v = version.min(4);
     for (label, id, generation) in
@@ -101,7 +101,7 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
         ("stale", member, 0),
         ("as an unknown member", "stranger", 1),
         ("as a non-member", "", -1),
-        ("a member id without an epoch", member, -1),
+        ("a member id without a generation", member, -1),
     ] {
         client.send(label, v, &commit(group, id, generation, &partitions))?;
     }
@@ -113,8 +113,8 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
             topics.for_each(|topic| topic.partitions.sort_by_key(|it| it.partition_index));
         })?;
     }
-    let forget = forget(group, TOPIC, &[0, 99]);
-    client.send("with members", 0, &forget)?;
+    let delete_offsets = forget(group, TOPIC, &[0, 99]);
+    client.send("with members", 0, &delete_offsets)?;
     let v = version.min(2);
     let delete = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(s(group))]);
     client.send("with members", v, &delete)?;
@@ -131,8 +131,8 @@ fn one_member(client: &mut Client, version: i16) -> Result<()> {
         client.send("leaves an unknown group", v, &leave("nobody", &[(member, None)]))?;
     }
     describe(client, "empty", group)?;
-    client.send("without members", 0, &forget)?;
-    client.send("another protocol type joins", version, &plain.with_protocol_type(s("connect")))?;
+    client.send("without members", 0, &delete_offsets)?;
+    client.send("another protocol type joins", version, &valid_join.with_protocol_type(s("connect")))?;
     let v = version.min(2);
     client.send("after the member has left", v, &delete)?;
     client.send("deletes the group again", v, &delete)?;
@@ -182,20 +182,20 @@ fn two_members(client: &mut Client) -> Result<()> {
 /// A static member is replaced.
 fn static_member(client: &mut Client) -> Result<()> {
     let group = "static";
-    let of = |member: &str| join(group, member, &["range"]).with_group_instance_id(Some(s("one")));
-    let Some(joined) = client.send("joins", 9, &of(""))? else { return Ok(()) };
+    let static_join = |member: &str| join(group, member, &["range"]).with_group_instance_id(Some(s("one")));
+    let Some(joined) = client.send("joins", 9, &static_join(""))? else { return Ok(()) };
     let first = joined.member_id.as_str();
-    let with =
+    let as_static =
         |request: SyncGroupRequest| with_protocol(request, "consumer", "range").with_group_instance_id(Some(s("one")));
-    client.send("gets the assignment", 5, &with(sync(group, first, 1, &[first])))?;
-    let Some(joined) = client.send("is replaced", 9, &of(""))? else { return Ok(()) };
+    client.send("gets the assignment", 5, &as_static(sync(group, first, 1, &[first])))?;
+    let Some(joined) = client.send("is replaced", 9, &static_join(""))? else { return Ok(()) };
     let second = joined.member_id.as_str();
-    client.send("the new one gets the assignment", 5, &with(sync(group, second, 1, &[])))?;
-    let alive = |member: &str| heartbeat(group, member, 1).with_group_instance_id(Some(s("one")));
-    client.send("heartbeat of the new one", 4, &alive(second))?;
-    client.send("the old one is fenced", 4, &alive(first))?;
-    client.send("the old one is fenced", 9, &of(first))?;
-    client.send("the old one is fenced", 5, &with(sync(group, first, 1, &[])))?;
+    client.send("the new one gets the assignment", 5, &as_static(sync(group, second, 1, &[])))?;
+    let static_heartbeat = |member: &str| heartbeat(group, member, 1).with_group_instance_id(Some(s("one")));
+    client.send("heartbeat of the new one", 4, &static_heartbeat(second))?;
+    client.send("the old one is fenced", 4, &static_heartbeat(first))?;
+    client.send("the old one is fenced", 9, &static_join(first))?;
+    client.send("the old one is fenced", 5, &as_static(sync(group, first, 1, &[])))?;
     let late = commit(group, first, 1, &[(0, 1, "")]).with_group_instance_id(Some(s("one")));
     client.send("the old one is fenced", 9, &late)?;
     describe(client, "a static member", group)?;
@@ -207,25 +207,25 @@ fn static_member(client: &mut Client) -> Result<()> {
 /// Offsets committed without a group membership.
 fn without_members(client: &mut Client) -> Result<()> {
     let group = "simple";
-    let mine = [(0, 1, "a"), (2, 3, "c")];
+    let offsets = [(0, 1, "a"), (2, 3, "c")];
     for version in 2..=9 {
-        client.send("as a non-member", version, &commit(group, "", -1, &mine))?;
+        client.send("as a non-member", version, &commit(group, "", -1, &offsets))?;
     }
     let unknown = OffsetCommitRequestTopic::default().with_name(name("no-such-topic"));
     let unknown = unknown.with_partitions(vec![OffsetCommitRequestPartition::default().with_committed_metadata(None)]);
-    let mut both = commit(group, "", -1, &mine);
+    let mut both = commit(group, "", -1, &offsets);
     both.topics.push(unknown);
     client.send("an unknown topic", 9, &both)?;
-    let mut twice = commit(group, "", -1, &mine);
+    let mut twice = commit(group, "", -1, &offsets);
     twice.topics.extend(commit(group, "", -1, &[(0, 9, "twice"), (1, -5, "below")]).topics);
     client.send("a topic twice", 9, &twice)?;
     let id = client.id(TOPIC)?;
-    let mut by_id = commit(group, "", -1, &mine);
+    let mut by_id = commit(group, "", -1, &offsets);
     by_id.topics.iter_mut().for_each(|topic| *topic = topic.clone().with_name(name("")).with_topic_id(id));
-    let strange = uuid::Uuid::from_u128(7);
+    let unknown_id = uuid::Uuid::from_u128(7);
     by_id.topics.push(
         OffsetCommitRequestTopic::default()
-            .with_topic_id(strange)
+            .with_topic_id(unknown_id)
             .with_partitions(vec![OffsetCommitRequestPartition::default()]),
     );
     client.send("by id", 10, &OffsetCommit(by_id))?;

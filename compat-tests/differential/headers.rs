@@ -8,7 +8,7 @@ use super::requests::s;
 use crate::schema::{Schemas, Versions};
 
 pub fn run(client: &mut Client) -> Result<()> {
-    for (name, version) in
+    for (name, software_version) in
         [("judge", "1.0"), ("", ""), ("bad name!", "1.0"), ("judge", "-1"), ("-judge", "1"), ("a.b-c", "v1.0-x")]
     {
         // Test which client software names and versions are rejected. In a successful response, keep only ApiVersions
@@ -16,8 +16,8 @@ pub fn run(client: &mut Client) -> Result<()> {
         for v in 3..=4 {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(s(name))
-                .with_client_software_version(s(version));
-            client.send_sorted(&format!("{name:?} {version:?}"), v, &request, |response| {
+                .with_client_software_version(s(software_version));
+            client.send_sorted(&format!("{name:?} {software_version:?}"), v, &request, |response| {
                 response.api_keys.retain(|api| api.api_key == 18 || response.error_code != 0);
                 response.finalized_features_epoch = response.finalized_features_epoch.signum();
                 response.supported_features.sort_by(|a, b| a.name.cmp(&b.name));
@@ -50,7 +50,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     for key in [4, 5, 6, 7, 52, 58, 92, 999, -1, i16::MAX] {
         client.send_bytes(&format!("API {key}"), &header(key, 0))?;
     }
-    for (label, body) in [
+    for (label, frame) in [
         ("an empty frame", vec![]),
         ("a header that ends early", vec![0, 18, 0]),
         ("a header that ends before the client id", vec![0, 18, 0, 0, 0, 0, 0, 7]),
@@ -70,7 +70,7 @@ pub fn run(client: &mut Client) -> Result<()> {
         ("Metadata v12 with tags out of order", [header(3, 12), vec![0, 1, 1, 0, 2, 9, 1, 7, 8, 1, 7]].concat()),
         ("Metadata v12 with a boolean of value 2", [header(3, 12), vec![0, 1, 2, 0, 0]].concat()),
     ] {
-        client.send_bytes(label, &body)?;
+        client.send_bytes(label, &frame)?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Strings that are not valid UTF-8, in every request that has strings. Java replaces invalid bytes with U+FFFD.
+//! Strings that are not valid UTF-8, in every request that has strings. Kafka replaces invalid bytes with U+FFFD.
 
 use anyhow::Result;
 use uuid::Uuid;
@@ -14,8 +14,8 @@ const MARK: &str = "a-mark-of-17-long";
 const BYTES: &[u8; MARK.len()] = b"a\xff\xc3(\xe2\x82b\xf0\x9f\xa6c\xed\xa0\x80\xc0\x80d";
 
 pub fn run(client: &mut Client) -> Result<()> {
-    // The generated group ids may hash to any partition of `__consumer_offsets`, so wait until all four partitions are
-    // loaded. The groups "a" to "d" each hash to a different partition.
+    // The generated group ids may hash to any partition of `__consumer_offsets`, so wait until all are loaded. The
+    // topic has four partitions in these tests, and the groups "a" to "d" each hash to a different one.
     groups::requests::wait_for_coordinators(client, &["a", "b", "c", "d"])?;
     // Skip InitProducerId: its only string is the transactional id, and setting that would make the producer
     // transactional.

@@ -73,12 +73,12 @@ fn reassignments(client: &mut Client) -> Result<()> {
         ReassignableTopic::default().with_name(name(topic)).with_partitions(partitions)
     };
     for v in 0..=1 {
-        for factor in if v == 0 { &[true][..] } else { &[true, false] } {
+        for allow_change in if v == 0 { &[true][..] } else { &[true, false] } {
             for (label, topics) in [
                 ("no topics", vec![]),
                 ("no partitions", vec![of("el-a", vec![])]),
                 ("cancelled without a reassignment", vec![of("el-a", vec![to(0, None)])]),
-                ("to its present replicas", vec![of("el-a", vec![to(0, Some(&[me]))])]),
+                ("to its current replicas", vec![of("el-a", vec![to(0, Some(&[me]))])]),
                 ("to no broker", vec![of("el-a", vec![to(0, Some(&[]))])]),
                 ("to an unknown broker", vec![of("el-a", vec![to(0, Some(&[UNKNOWN_BROKER]))])]),
                 ("also to an unknown broker", vec![of("el-a", vec![to(0, Some(&[me, UNKNOWN_BROKER]))])]),
@@ -93,8 +93,8 @@ fn reassignments(client: &mut Client) -> Result<()> {
                 let request = AlterPartitionReassignmentsRequest::default()
                     .with_topics(topics)
                     .with_timeout_ms(5_000)
-                    .with_allow_replication_factor_change(*factor);
-                client.send(&format!("{label}, allow replication factor change {factor}"), v, &request)?;
+                    .with_allow_replication_factor_change(*allow_change);
+                client.send(&format!("{label}, allow replication factor change {allow_change}"), v, &request)?;
             }
         }
         client.send("ongoing reassignments", 0, &ListPartitionReassignmentsRequest::default().with_topics(None))?;

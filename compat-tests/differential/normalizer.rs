@@ -9,7 +9,7 @@ use regex::Regex;
 use crate::flat::flat;
 use crate::kit::broker::Node;
 
-/// Placeholders for the ports, directories, ids and times of one broker or cluster.
+/// Replaces the ports, directories, ids and times of one broker or cluster with placeholders.
 pub struct Normalizer {
     local: Vec<(Regex, String)>,
     ids: Vec<String>,
@@ -62,12 +62,12 @@ impl Normalizer {
     /// Replaces ports, directories, times and ids in a line.
     pub fn normalize(&mut self, line: &str) -> String {
         let mut line = line.to_owned();
-        for (value, name) in &self.local {
-            line = value.replace_all(&line, name).into_owned();
+        for (pattern, placeholder) in &self.local {
+            line = pattern.replace_all(&line, placeholder).into_owned();
         }
         let [id, member, time, session, request] = patterns();
         let ids = &mut self.ids;
-        let mut named = |text: &str| {
+        let mut id_placeholder = |text: &str| {
             if text.bytes().all(|byte| byte == b'0' || byte == b'-') {
                 return "ID-ZERO".to_owned();
             }
@@ -77,9 +77,11 @@ impl Normalizer {
             });
             format!("ID-{at}")
         };
-        line = id.replace_all(&line, |found: &regex::Captures<'_>| named(&found[0])).into_owned();
+        line = id.replace_all(&line, |found: &regex::Captures<'_>| id_placeholder(&found[0])).into_owned();
         line = member
-            .replace_all(&line, |found: &regex::Captures<'_>| format!("{}{}{}", &found[1], named(&found[2]), &found[3]))
+            .replace_all(&line, |found: &regex::Captures<'_>| {
+                format!("{}{}{}", &found[1], id_placeholder(&found[2]), &found[3])
+            })
             .into_owned();
         line = request.replace_all(&line, "The request needs").into_owned();
         line = time.replace_all(&line, "TIME").into_owned();

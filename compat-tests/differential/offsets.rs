@@ -87,9 +87,9 @@ fn list_all(client: &mut Client, when: &str) -> Result<()> {
             client.send_sorted(&format!("{when} {label}"), v, &list_offsets("o", &[requested]), by_index)?;
         }
         client.send_sorted(&format!("{when} twice"), v, &list_offsets("o", &[(0, -1), (0, -2), (1, -1)]), by_index)?;
-        let mut topics = list_offsets("o", &[(0, -1)]);
-        topics.topics.extend(list_offsets("o", &[(0, -1)]).topics);
-        client.send_sorted(&format!("{when} topic twice"), v, &topics, by_index)?;
+        let mut topic_twice = list_offsets("o", &[(0, -1)]);
+        topic_twice.topics.extend(list_offsets("o", &[(0, -1)]).topics);
+        client.send_sorted(&format!("{when} topic twice"), v, &topic_twice, by_index)?;
         client.send_sorted(&format!("{when} unknown topic"), v, &list_offsets("nobody", &[(0, -1)]), by_index)?;
         client.send_sorted(&format!("{when} empty name"), v, &list_offsets("", &[(0, -1)]), by_index)?;
         client.send_sorted(&format!("{when} no partitions"), v, &list_offsets("o", &[]), by_index)?;
@@ -175,16 +175,16 @@ fn delete_records(client: &mut Client) -> Result<()> {
 pub fn epochs(client: &mut Client) -> Result<()> {
     for v in 2..=4 {
         for current in [-1, 0, 1, 2, 9, -2] {
-            for leader in [-1, 0, 1, 2, 9, -2, i32::MAX] {
+            for leader_epoch in [-1, 0, 1, 2, 9, -2, i32::MAX] {
                 for part in [0, 1] {
                     let requested = OffsetForLeaderPartition::default()
                         .with_partition(part)
                         .with_current_leader_epoch(current)
-                        .with_leader_epoch(leader);
+                        .with_leader_epoch(leader_epoch);
                     let topic = OffsetForLeaderTopic::default().with_topic(name("o")).with_partitions(vec![requested]);
                     let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
                     let request = if v >= 3 { request.with_replica_id(BrokerId(-1)) } else { request };
-                    client.send(&format!("partition {part} current {current} leader {leader}"), v, &request)?;
+                    client.send(&format!("partition {part} current {current} leader {leader_epoch}"), v, &request)?;
                 }
             }
         }

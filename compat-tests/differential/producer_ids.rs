@@ -6,8 +6,8 @@ use kafka_protocol::messages::{InitProducerIdRequest, ProducerId};
 use super::client::Client;
 
 pub fn run(client: &mut Client) -> Result<()> {
-    // Retry until the broker has received its first block of producer ids.
     let request = || InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
+    // Retry until the broker has received its first block of producer ids.
     while client.call(4, &request())?.error_code != 0 {
         crate::pause::short();
     }

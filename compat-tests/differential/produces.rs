@@ -210,8 +210,8 @@ fn versions(client: &mut Client) -> Result<()> {
             &request(vec![of(vec![to(9, Some(good.clone())), to(9, Some(good.clone()))])]),
             by_index,
         )?;
-        let nowhere = || of(vec![to(9, Some(good.clone()))]);
-        client.send_sorted("duplicate topic", v, &request(vec![nowhere(), nowhere()]), by_index)?;
+        let unknown_partition = || of(vec![to(9, Some(good.clone()))]);
+        client.send_sorted("duplicate topic", v, &request(vec![unknown_partition(), unknown_partition()]), by_index)?;
         let wrong = if v < 13 { one().with_name(name("nobody")) } else { one().with_topic_id(UNKNOWN_ID) };
         client.send_sorted("unknown topic", v, &request(vec![wrong]), by_index)?;
         let none = if v < 13 { one().with_name(name("")) } else { one().with_topic_id(uuid::Uuid::nil()) };
@@ -232,10 +232,10 @@ fn versions(client: &mut Client) -> Result<()> {
             &request(vec![of(vec![to(0, Some(gap)), to(1, Some(good.clone()))])]),
             by_index,
         )?;
-        let many = draft(&[1, 2]).producer(5000, 0, 7).bytes()?;
-        client.send_sorted("new producer at sequence 7", v, &request(vec![of(vec![to(1, Some(many))])]), by_index)?;
-        let stale = draft(&[1, 2]).producer(6000 + i64::from(v), 3, 0).bytes()?;
-        client.send_sorted("new producer at epoch 3", v, &request(vec![of(vec![to(1, Some(stale))])]), by_index)?;
+        let batch = draft(&[1, 2]).producer(5000, 0, 7).bytes()?;
+        client.send_sorted("new producer at sequence 7", v, &request(vec![of(vec![to(1, Some(batch))])]), by_index)?;
+        let first = draft(&[1, 2]).producer(6000 + i64::from(v), 3, 0).bytes()?;
+        client.send_sorted("new producer at epoch 3", v, &request(vec![of(vec![to(1, Some(first))])]), by_index)?;
         let stale = draft(&[1, 2]).producer(6000 + i64::from(v), 2, 2).bytes()?;
         client.send_sorted("stale epoch", v, &request(vec![of(vec![to(1, Some(stale))])]), by_index)?;
         let gap = draft(&[1, 2]).producer(6000 + i64::from(v), 3, 9).bytes()?;
@@ -257,19 +257,24 @@ fn by_index(it: &mut ProduceResponse) {
 /// Produces batches in every codec to topics of every compression type and timestamp type, and reads them back.
 fn recompression(client: &mut Client) -> Result<()> {
     for target in ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"] {
-        for times in ["CreateTime", "LogAppendTime"] {
-            let topic = format!("pc-{target}-{times}");
+        for timestamp_type in ["CreateTime", "LogAppendTime"] {
+            let topic = format!("pc-{target}-{timestamp_type}");
             client.create(&[topic_with(
                 &topic,
                 1,
-                &[("compression.type", target), ("message.timestamp.type", times)],
+                &[("compression.type", target), ("message.timestamp.type", timestamp_type)],
             )])?;
             for codec in 0..=4 {
                 let batch = draft(&[50, 10, 70, 70]).compressed(codec).producer(9, 0, i32::from(codec) * 4);
-                let odd = draft(&[5, 6]).compressed(codec).with(|it| it.records[1].headers = vec![("h".into(), None)]);
+                let with_headers =
+                    draft(&[5, 6]).compressed(codec).with(|it| it.records[1].headers = vec![("h".into(), None)]);
                 client.send(&format!("{topic} codec {codec}"), 9, &produce(&topic, 0, batch.bytes()?))?;
                 client.send(&format!("{topic} codec {codec} again"), 9, &produce(&topic, 0, batch.bytes()?))?;
-                client.send(&format!("{topic} codec {codec} headers"), 9, &produce(&topic, 0, odd.bytes()?))?;
+                client.send(
+                    &format!("{topic} codec {codec} headers"),
+                    9,
+                    &produce(&topic, 0, with_headers.bytes()?),
+                )?;
             }
             client.fetch(&format!("{topic} read"), 11, &fetch(&topic, vec![fetch_partition(0, 0)]))?;
             for v in [4, 7, 10] {

@@ -14,25 +14,25 @@ pub fn run(client: &mut Client) -> Result<()> {
     features(client)
 }
 
-/// Sends valid and invalid DescribeQuorum requests. `at` is the prefix of the step labels.
-pub fn quorum(client: &mut Client, at: &str) -> Result<()> {
-    let of = |topic: &str, partitions: &[i32]| {
+/// Sends valid and invalid DescribeQuorum requests.
+pub fn quorum(client: &mut Client, label_prefix: &str) -> Result<()> {
+    let topic_data = |topic: &str, partitions: &[i32]| {
         let partitions = partitions.iter().map(|it| PartitionData::default().with_partition_index(*it));
         TopicData::default().with_topic_name(name(topic)).with_partitions(partitions.collect())
     };
     for v in 0..=2 {
         for (label, topics) in [
-            ("the metadata log", vec![of("__cluster_metadata", &[0])]),
+            ("the metadata log", vec![topic_data("__cluster_metadata", &[0])]),
             ("nothing", vec![]),
-            ("no partition", vec![of("__cluster_metadata", &[])]),
-            ("another partition", vec![of("__cluster_metadata", &[1])]),
-            ("two partitions", vec![of("__cluster_metadata", &[0, 1])]),
-            ("another topic", vec![of("r3", &[0])]),
-            ("two topics", vec![of("__cluster_metadata", &[0]), of("r3", &[0])]),
-            ("twice", vec![of("__cluster_metadata", &[0]), of("__cluster_metadata", &[0])]),
+            ("no partition", vec![topic_data("__cluster_metadata", &[])]),
+            ("another partition", vec![topic_data("__cluster_metadata", &[1])]),
+            ("two partitions", vec![topic_data("__cluster_metadata", &[0, 1])]),
+            ("another topic", vec![topic_data("r3", &[0])]),
+            ("two topics", vec![topic_data("__cluster_metadata", &[0]), topic_data("r3", &[0])]),
+            ("twice", vec![topic_data("__cluster_metadata", &[0]), topic_data("__cluster_metadata", &[0])]),
         ] {
             let request = DescribeQuorumRequest::default().with_topics(topics);
-            client.send_sorted(&format!("{at} {label}"), v, &request, hide_positions)?;
+            client.send_sorted(&format!("{label_prefix} {label}"), v, &request, hide_positions)?;
         }
     }
     Ok(())
@@ -69,7 +69,7 @@ pub fn hide_positions(response: &mut DescribeQuorumResponse) {
 
 /// Sends valid and invalid UpdateFeatures requests, none of which changes a feature level.
 pub fn features(client: &mut Client) -> Result<()> {
-    let own = regex::Regex::new(r"Local controller \d+")?;
+    let controller_id_pattern = regex::Regex::new(r"Local controller \d+")?;
     for v in 0..=2 {
         for (label, updates) in [
             ("nothing", vec![]),
@@ -114,11 +114,11 @@ pub fn features(client: &mut Client) -> Result<()> {
                     client.send_sorted(&format!("{label} kind {kind} {downgrade}"), v, &request, |response| {
                         response.results.sort_by(|a, b| a.feature.cmp(&b.feature));
                         // Mask the node id in the error message: any controller can be the active one.
-                        let named = response
+                        let masked = response
                             .error_message
                             .as_ref()
-                            .map(|text| own.replace(text, "Local controller N").into_owned());
-                        response.error_message = named.map(StrBytes::from_string);
+                            .map(|text| controller_id_pattern.replace(text, "Local controller N").into_owned());
+                        response.error_message = masked.map(StrBytes::from_string);
                     })?;
                 }
             }

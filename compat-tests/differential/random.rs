@@ -66,15 +66,15 @@ pub fn run(expected: &Broker, actual: &Broker) -> Result<String> {
             topics += 1;
             run_both(&mut sides, &format!("r-{topics}"), compacted, actions)
         };
-        let Some(mut fault) = differ(&actions)? else { continue };
+        let Some(mut diff) = differ(&actions)? else { continue };
         // Shrink the sequence for as long as the responses still differ.
         let mut tries = 0;
-        while let Some((fewer, still_differs)) = shrink(&actions, &mut tries, &mut differ)? {
-            (actions, fault) = (fewer, still_differs);
+        while let Some((candidate, candidate_diff)) = shrink(&actions, &mut tries, &mut differ)? {
+            (actions, diff) = (candidate, candidate_diff);
         }
         let actions: Vec<String> = actions.iter().map(|action| format!("    {action:?}")).collect();
         bail!(
-            "OTTLA_SEED={seed}, sequence {sequence}, compacted {compacted}, shortest after {tries} tries:\n{}\n{fault}",
+            "OTTLA_SEED={seed}, sequence {sequence}, compacted {compacted}, shortest after {tries} tries:\n{}\n{diff}",
             actions.join("\n")
         );
     }
@@ -104,13 +104,13 @@ fn shrink(
         let ones: Vec<Vec<Action>> = (0..len).rev().filter_map(one).collect();
         if ones.is_empty() { Vec::new() } else { [vec![all], ones].concat() }
     });
-    for fewer in shorter.chain(simpler) {
+    for candidate in shorter.chain(simpler) {
         *tries += 1;
         if *tries > MAX_TRIES {
             return Ok(None);
         }
-        if let Some(still_differs) = differ(&fewer)? {
-            return Ok(Some((fewer, still_differs)));
+        if let Some(candidate_diff) = differ(&candidate)? {
+            return Ok(Some((candidate, candidate_diff)));
         }
     }
     Ok(None)
@@ -226,9 +226,9 @@ fn run_actions(client: &mut Client, topic: &str, compacted: bool, actions: &[Act
                     _ => (0, 0),
                 };
             }
-            Action::OffsetForLeaderEpoch(current, leader) => {
+            Action::OffsetForLeaderEpoch(current, epoch) => {
                 let requested =
-                    OffsetForLeaderPartition::default().with_current_leader_epoch(*current).with_leader_epoch(*leader);
+                    OffsetForLeaderPartition::default().with_current_leader_epoch(*current).with_leader_epoch(*epoch);
                 let topic = OffsetForLeaderTopic::default().with_topic(name(topic)).with_partitions(vec![requested]);
                 let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
                 client.send(&label, 4, &request.with_replica_id(BrokerId(-1))).map(drop)?;

@@ -72,13 +72,13 @@ fn parse_record(line: &str, normalizer: &mut Normalizer) -> Result<OffsetsRecord
         "<DELETE>" | "null" => Value::Null,
         payload => serde_json::from_str(payload)?,
     };
-    let mut lines = Vec::new();
+    let mut parts = Vec::new();
     for (name, mut value) in [("key", key), ("value", payload)] {
         strip_volatile(&mut value);
-        lines.push(format!("{name} {}", normalizer.normalize(&value.to_string().replace("\\\"", "'"))));
+        parts.push(format!("{name} {}", normalizer.normalize(&value.to_string().replace("\\\"", "'"))));
     }
     // `DumpLogSegments` prints ids in base64, which the normalizer leaves unchanged, so mask them separately.
-    Ok(OffsetsRecord { kind, line: ids(&lines.join(", ")) })
+    Ok(OffsetsRecord { kind, line: ids(&parts.join(", ")) })
 }
 
 /// Replaces values that vary between runs, and sorts lists of structures.
@@ -111,13 +111,13 @@ fn strip_volatile(value: &mut Value) {
 /// Replaces base64 ids of topics and members with one placeholder. The ids themselves are verified when responses are
 /// compared.
 fn ids(line: &str) -> String {
-    let is_part = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    let is_base64 = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     let mut out = String::new();
-    for word in line.split_inclusive(|c: char| !is_part(c)) {
-        let bare = word.trim_end_matches(|c: char| !is_part(c));
-        let mixed =
+    for word in line.split_inclusive(|c: char| !is_base64(c)) {
+        let bare = word.trim_end_matches(|c: char| !is_base64(c));
+        let is_mixed_case =
             bare.bytes().any(|byte| byte.is_ascii_uppercase()) && bare.bytes().any(|byte| byte.is_ascii_lowercase());
-        if bare.len() == 22 && mixed {
+        if bare.len() == 22 && is_mixed_case {
             out.push_str("ID");
             out.push_str(&word[bare.len()..]);
         } else {
@@ -134,10 +134,10 @@ fn ids(line: &str) -> String {
 /// records of the same type is ignored: Apache Kafka writes the member records of one operation in hash map order.
 pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
     ensure!(expected.keys().eq(actual.keys()), "expected partitions {:?}, got {:?}", expected.keys(), actual.keys());
-    let (mut faults, mut all) = (Vec::new(), 0);
+    let (mut mismatches, mut total) = (Vec::new(), 0);
     for ((name, expected), actual) in expected.iter().zip(actual.values()) {
         let (expected, actual) = (ordered(expected), ordered(actual));
-        all += actual.len();
+        total += actual.len();
         let found = difference(&expected, &actual);
         if !found.is_empty() {
             let first =
@@ -145,16 +145,16 @@ pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
             let around =
                 |lines: &[String]| lines.iter().skip(first.saturating_sub(2)).take(6).cloned().collect::<Vec<_>>();
             let (expected, actual) = (around(&expected).join("\n    "), around(&actual).join("\n    "));
-            faults.push(format!(
+            mismatches.push(format!(
                 "{name}:\n  {}\n  Apache Kafka:\n    {expected}\n  broker under test:\n    {actual}",
                 found.join("\n  ")
             ));
         }
     }
-    if !faults.is_empty() {
-        bail!("{}", faults.join("\n"));
+    if !mismatches.is_empty() {
+        bail!("{}", mismatches.join("\n"));
     }
-    Ok(format!("both brokers wrote the same {all} records in the same order"))
+    Ok(format!("both brokers wrote the same {total} records in the same order"))
 }
 
 fn ordered(records: &[OffsetsRecord]) -> Vec<String> {

@@ -50,12 +50,12 @@ pub fn create(topics: &[CreatableTopic]) -> CreateTopicsRequest {
 
 /// Returns an IncrementalAlterConfigs request. Each entry is a key, an operation (0 set, 1 delete, 2 append, 3
 /// subtract) and a value.
-pub fn set(kind: i8, resource: &str, configs: &[(&str, i8, Option<&str>)]) -> IncrementalAlterConfigsRequest {
+pub fn set(resource_type: i8, resource: &str, configs: &[(&str, i8, Option<&str>)]) -> IncrementalAlterConfigsRequest {
     let configs = configs.iter().map(|(key, operation, value)| {
         AlterableConfig::default().with_name(s(key)).with_config_operation(*operation).with_value(value.map(s))
     });
     let resource = AlterConfigsResource::default()
-        .with_resource_type(kind)
+        .with_resource_type(resource_type)
         .with_resource_name(s(resource))
         .with_configs(configs.collect());
     IncrementalAlterConfigsRequest::default().with_resources(vec![resource])

@@ -24,6 +24,7 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
                 9,
                 &produce("o", 1, draft(&[time, time + 50]).producer(3, 0, sequence).bytes()?),
             )?;
+            // Send a gzip batch, which the broker recompresses with zstd.
             client.send(
                 &format!("{round} {n} zstd"),
                 9,
@@ -40,8 +41,8 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
         fetches::each_offset(client, "indexed", &round.to_string())?;
         offsets::epochs(client)?;
         cluster::producers(client, "o", &[0, 1])?;
-        let last = draft(&[1, 2]).producer(3, 0, 4 + round * 6).bytes()?;
-        client.send(&format!("{round} a duplicate from before the restart"), 9, &produce("o", 1, last))?;
+        let duplicate = draft(&[1, 2]).producer(3, 0, 4 + round * 6).bytes()?;
+        client.send(&format!("{round} a duplicate from before the restart"), 9, &produce("o", 1, duplicate))?;
         client.send(&format!("{round} a stale epoch"), 9, &produce("o", 1, draft(&[1]).producer(3, -1, 0).bytes()?))?;
         client.send(&format!("{round} a gap"), 9, &produce("o", 1, draft(&[1]).producer(3, 0, 90).bytes()?))?;
         for epoch in 0..4 {
@@ -58,11 +59,12 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
             11,
             &fetch("o", vec![]).with_session_id(1).with_session_epoch(1),
         )?;
-        let id = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(1000);
-        while client.call(4, &id)?.error_code != 0 {
+        let init_producer_id =
+            InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(1000);
+        while client.call(4, &init_producer_id)?.error_code != 0 {
             crate::pause::short();
         }
-        client.send(&format!("{round} producer id"), 4, &id)?;
+        client.send(&format!("{round} producer id"), 4, &init_producer_id)?;
     }
     Ok(client.take_steps())
 }

@@ -118,10 +118,10 @@ const SETS: &[(&str, &[Row])] = &[
 /// # Errors
 /// The node does not start.
 pub fn run(kind: Kind, dir: &Path, layout: Layout) -> Result<(Vec<Step>, Vec<i16>)> {
-    let users = port::free()?;
+    let sasl_port = port::free()?;
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
     let layout = layout
-        .with_listener("USERS", "SASL_PLAINTEXT", users)
+        .with_listener("USERS", "SASL_PLAINTEXT", sasl_port)
         .with("listener.name.users.sasl.enabled.mechanisms", "PLAIN")
         .with("listener.name.users.plain.sasl.jaas.config", &format!("{module} required user_{USER}=\"secret\";"))
         .with("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
@@ -129,17 +129,17 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout) -> Result<(Vec<Step>, Vec<i16
         .with("super.users", "User:ANONYMOUS");
     let mut client = Client::new(Node::new(dir, layout)?.start(kind)?)?;
     let client = &mut client;
-    client.name_port(users, "USERS_PORT")?;
+    client.name_port(sasl_port, "USERS_PORT")?;
     client.start_part("rights");
     acls(client)?;
-    tokens(client, users)?;
+    tokens(client, sasl_port)?;
     create_coordinators(client)?;
     client.create(&[topic(TOPIC, 1), topic("shop", 1), topic("other", 1)])?;
     for (label, rows) in SETS {
         client.start_part(&format!("rights, {label}"));
         client.call(3, &CreateAclsRequest::default().with_creations(rows.iter().map(creation).collect()))?;
         let id = generated::ensure_topic(client)?;
-        client.log_in(users, USER);
+        client.log_in(sasl_port, USER);
         attempts(client, Names { topic: (TOPIC, id), group: GROUP, transactional_id: TRANSACTIONAL_ID })?;
         client.log_out();
         client.call(3, &DeleteAclsRequest::default().with_filters(vec![any()]))?;
@@ -150,24 +150,24 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout) -> Result<(Vec<Step>, Vec<i16
 }
 
 /// Creates, renews, describes and expires delegation tokens.
-fn tokens(client: &mut Client, users: u16) -> Result<()> {
+fn tokens(client: &mut Client, sasl_port: u16) -> Result<()> {
     client.start_part("rights, tokens");
     client.send("not logged in", 3, &CreateDelegationTokenRequest::default())?;
     client.send("not logged in", 3, &DescribeDelegationTokenRequest::default())?;
-    client.log_in(users, USER);
+    client.log_in(sasl_port, USER);
     let renewer = |kind, name| CreatableRenewers::default().with_principal_type(s(kind)).with_principal_name(s(name));
     let for_bob = |it: CreateDelegationTokenRequest| {
         it.with_owner_principal_type(Some(s("User"))).with_owner_principal_name(Some(s("bob")))
     };
-    let plain = CreateDelegationTokenRequest::default().with_max_lifetime_ms(-1);
+    let base = CreateDelegationTokenRequest::default().with_max_lifetime_ms(-1);
     let mut hmac = Bytes::new();
     for v in 1..=3 {
         let requests = [
-            ("own", plain.clone()),
-            ("with a short lifetime", plain.clone().with_max_lifetime_ms(60_000)),
-            ("with renewers", plain.clone().with_renewers(vec![renewer("User", "bob")])),
-            ("with a group as renewer", plain.clone().with_renewers(vec![renewer("Group", "bob")])),
-            ("of another user", if v == 3 { for_bob(plain.clone()) } else { plain.clone() }),
+            ("own", base.clone()),
+            ("with a short lifetime", base.clone().with_max_lifetime_ms(60_000)),
+            ("with renewers", base.clone().with_renewers(vec![renewer("User", "bob")])),
+            ("with a group as renewer", base.clone().with_renewers(vec![renewer("Group", "bob")])),
+            ("of another user", if v == 3 { for_bob(base.clone()) } else { base.clone() }),
         ];
         for (label, request) in requests {
             client.send_sorted(label, v, &request, |it| {
@@ -179,7 +179,7 @@ fn tokens(client: &mut Client, users: u16) -> Result<()> {
         }
         client.log_out();
         client.settle()?;
-        client.log_in(users, USER);
+        client.log_in(sasl_port, USER);
         let owner =
             |name| DescribeDelegationTokenOwner::default().with_principal_type(s("User")).with_principal_name(s(name));
         for (label, owners) in [
@@ -217,8 +217,8 @@ fn idempotent_producer() -> InitProducerIdRequest {
     InitProducerIdRequest::default().with_transactional_id(None)
 }
 
-/// Waits until the coordinators of the group and of the transactional id have loaded, and the broker has its first
-/// block of producer ids.
+/// Triggers the creation of the internal topics. Then waits until the coordinators of the group and of the
+/// transactional id have loaded, and the broker has its first block of producer ids.
 fn create_coordinators(client: &mut Client) -> Result<()> {
     let since = Stopwatch::start();
     let group = DescribeGroupsRequest::default().with_groups(vec![s(GROUP).into()]);
@@ -304,8 +304,8 @@ fn acls(client: &mut Client) -> Result<()> {
     for v in 1..=3 {
         client.send("no ACLs", v, &CreateAclsRequest::default())?;
         let all: Vec<AclCreation> = valid.iter().chain(valid.iter().take(1)).map(creation).collect();
-        for again in ["new", "existing"] {
-            client.send(again, v, &CreateAclsRequest::default().with_creations(all.clone()))?;
+        for label in ["new", "existing"] {
+            client.send(label, v, &CreateAclsRequest::default().with_creations(all.clone()))?;
         }
         for (label, row) in invalid {
             let creations = vec![creation(row), creation(&allow(TOPICS, "valid", READ))];

@@ -21,13 +21,13 @@ const ADDRESSES: [&str; 3] = ["127.0.0.1", "127.0.0.2", "[::1]"];
 /// A broker does not start.
 pub fn run(kind: Kind, dir: &Path) -> Result<Vec<String>> {
     let mut lines = Vec::new();
-    for (at, host) in HOSTS.iter().enumerate() {
-        let node = Node::new(&dir.join(at.to_string()), Layout::default())?;
+    for (index, host) in HOSTS.iter().enumerate() {
+        let node = Node::new(&dir.join(index.to_string()), Layout::default())?;
         let mut text = std::fs::read_to_string(node.properties())?;
         text = text.replace("\nlisteners=PLAINTEXT://127.0.0.1:", &format!("\nlisteners=PLAINTEXT://{host}:"));
         text += "broker.rack=caf\u{e9} ${env:PATH}\nconfig.providers=env\n";
         text += "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n";
-        let bytes: Result<Vec<u8>, _> = text.chars().map(|letter| u8::try_from(u32::from(letter))).collect();
+        let bytes: Result<Vec<u8>, _> = text.chars().map(|character| u8::try_from(u32::from(character))).collect();
         std::fs::write(node.properties(), bytes?)?;
         node.format(kind)?;
         let process = node.spawn(kind)?;
@@ -42,7 +42,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<Vec<String>> {
             );
         }
         for address in ADDRESSES {
-            lines.push(format!("listeners=PLAINTEXT://{host}:PORT is reached at {address}: {}", reached(address)?));
+            lines.push(format!("listeners=PLAINTEXT://{host}:PORT is reachable at {address}: {}", reached(address)?));
         }
         let mut connection = Connection::open(&format!("{address}:{}", node.port()))?;
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
@@ -53,7 +53,7 @@ pub fn run(kind: Kind, dir: &Path) -> Result<Vec<String>> {
             brokers = connection.call(9, &request)?.brokers;
         }
         let broker = brokers.first().context("the Metadata response lists no brokers")?;
-        lines.push(format!("broker.rack is {:?}, the host {:?}", broker.rack, broker.host));
+        lines.push(format!("broker.rack is {:?}, the advertised host is {:?}", broker.rack, broker.host));
         let has_colours = std::fs::read(node.log(kind))?.contains(&b'\x1b');
         lines.push(format!("the log file has colour codes: {has_colours}"));
     }

@@ -142,13 +142,19 @@ fn cluster_metadata(client: &mut Client, at: &str) -> Result<()> {
         })?;
     }
     for v in 0..=2 {
-        for (kind, fenced) in [(1, false), (1, true), (2, false)] {
-            let request =
-                DescribeClusterRequest::default().with_endpoint_type(kind).with_include_fenced_brokers(fenced && v > 1);
-            client.send_sorted(&format!("{at} endpoints {kind}, fenced {fenced}"), v, &request, |response| {
-                response.brokers.sort_by_key(|it| it.broker_id);
-                response.controller_id = BrokerId(response.controller_id.0.signum());
-            })?;
+        for (endpoint_type, fenced) in [(1, false), (1, true), (2, false)] {
+            let request = DescribeClusterRequest::default()
+                .with_endpoint_type(endpoint_type)
+                .with_include_fenced_brokers(fenced && v > 1);
+            client.send_sorted(
+                &format!("{at} endpoints {endpoint_type}, fenced {fenced}"),
+                v,
+                &request,
+                |response| {
+                    response.brokers.sort_by_key(|it| it.broker_id);
+                    response.controller_id = BrokerId(response.controller_id.0.signum());
+                },
+            )?;
         }
     }
     let topics = ["r1", "r3"].map(|it| TopicRequest::default().with_name(name(it))).to_vec();
@@ -221,8 +227,8 @@ fn partition_requests(client: &mut Client, at: &str) -> Result<()> {
                 }
             }
             let part = DeleteRecordsPartition::default().with_partition_index(partition).with_offset(0);
-            let topic_of = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![part]);
-            let request = DeleteRecordsRequest::default().with_topics(vec![topic_of]).with_timeout_ms(10_000);
+            let requested = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![part]);
+            let request = DeleteRecordsRequest::default().with_topics(vec![requested]).with_timeout_ms(10_000);
             client.send(&format!("{at} {topic}-{partition}"), 2, &request)?;
         }
     }
@@ -267,7 +273,7 @@ fn reassignments(client: &mut Client) -> Result<()> {
         ReassignablePartition::default().with_partition_index(index).with_replicas(replicas)
     };
     for v in 0..=1 {
-        for factor in if v == 0 { &[true][..] } else { &[true, false] } {
+        for is_allowed in if v == 0 { &[true][..] } else { &[true, false] } {
             for (label, partition) in [
                 ("in another order", to(0, Some(&[b, a, c]))),
                 ("back to the original order", to(0, Some(&[a, b, c]))),
@@ -282,8 +288,8 @@ fn reassignments(client: &mut Client) -> Result<()> {
                 let request = AlterPartitionReassignmentsRequest::default()
                     .with_topics(vec![topic])
                     .with_timeout_ms(10_000)
-                    .with_allow_replication_factor_change(*factor);
-                client.send(&format!("{label}, allow replication factor change {factor}"), v, &request)?;
+                    .with_allow_replication_factor_change(*is_allowed);
+                client.send(&format!("{label}, allow replication factor change {is_allowed}"), v, &request)?;
             }
         }
     }
@@ -292,20 +298,20 @@ fn reassignments(client: &mut Client) -> Result<()> {
 }
 
 fn elections(client: &mut Client) -> Result<()> {
-    let of = |topic: &str, indexes: &[i32]| {
+    let partitions_of = |topic: &str, indexes: &[i32]| {
         TopicPartitions::default().with_topic(name(topic)).with_partitions(indexes.to_vec())
     };
-    for kind in [0, 1] {
+    for election_type in [0, 1] {
         for (label, requested) in [
-            ("one partition", Some(vec![of("r3", &[0])])),
-            ("all partitions with one replica", Some(vec![of("r1", &[0, 1, 2])])),
-            ("no such partition", Some(vec![of("r3", &[9])])),
+            ("one partition", Some(vec![partitions_of("r3", &[0])])),
+            ("all partitions of an unreplicated topic", Some(vec![partitions_of("r1", &[0, 1, 2])])),
+            ("no such partition", Some(vec![partitions_of("r3", &[9])])),
         ] {
             let request = ElectLeadersRequest::default()
-                .with_election_type(kind)
+                .with_election_type(election_type)
                 .with_topic_partitions(requested)
                 .with_timeout_ms(5_000);
-            client.send_sorted(&format!("election type {kind} {label}"), 2, &request, |response| {
+            client.send_sorted(&format!("election type {election_type} {label}"), 2, &request, |response| {
                 response.replica_election_results.sort_by(|a, b| a.topic.cmp(&b.topic));
                 for topic in &mut response.replica_election_results {
                     topic.partition_result.sort_by_key(|it| it.partition_id);

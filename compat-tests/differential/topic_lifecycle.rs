@@ -26,22 +26,22 @@ struct Sessions {
 
 pub fn run(client: &mut Client) -> Result<()> {
     client.create(&[topic(TOPIC, 2)])?;
-    let first = client.id(TOPIC)?;
+    let old_id = client.id(TOPIC)?;
     produce_batch(client, "first batch", draft(&[100, 300, 200]).producer(40, 0, 0))?;
     produce_batch(client, "second batch", draft(&[150]).compressed(4).producer(40, 0, 3))?;
     produce_batch(client, "third batch", draft(&[400, 50]))?;
-    let mut sessions = Sessions::open(client, first)?;
-    read_everything(client, "written", first)?;
+    let mut sessions = Sessions::open(client, old_id)?;
+    read_everything(client, "written", old_id)?;
 
     delete_records(client, "up to the middle of a batch", 2)?;
     sessions.fetch(client, "records deleted")?;
-    read_everything(client, "records deleted", first)?;
+    read_everything(client, "records deleted", old_id)?;
     produce_batch(client, "after the deletion of records", draft(&[500]).producer(40, 0, 4))?;
     produce_batch(client, "a duplicate of deleted records", draft(&[100, 300, 200]).producer(40, 0, 0))?;
     sessions.fetch(client, "after more records")?;
 
     change_configs(client, &mut sessions)?;
-    read_everything(client, "after configuration changes", first)?;
+    read_everything(client, "after configuration changes", old_id)?;
 
     let more = CreatePartitionsTopic::default().with_name(name(TOPIC)).with_count(3).with_assignments(None);
     let grow = CreatePartitionsRequest::default().with_topics(vec![more]).with_timeout_ms(10_000);
@@ -52,24 +52,24 @@ pub fn run(client: &mut Client) -> Result<()> {
         client.fetch("the new partition", v.min(12), &fetch(TOPIC, vec![part(2, 0)]))?;
     }
     delete_records(client, "all records", -1)?;
-    read_everything(client, "all records deleted", first)?;
+    read_everything(client, "all records deleted", old_id)?;
     produce_batch(client, "after the deletion of all records", draft(&[600]).producer(40, 0, 5))?;
     sessions.fetch(client, "all records deleted")?;
 
     delete_topic(client)?;
     sessions.fetch(client, "deleted")?;
-    read_everything(client, "deleted", first)?;
+    read_everything(client, "deleted", old_id)?;
     sessions.fetch(client, "still deleted")?;
 
     client.create(&[topic(TOPIC, 2)])?;
-    let second = client.id(TOPIC)?;
+    let new_id = client.id(TOPIC)?;
     sessions.fetch(client, "recreated")?;
-    read_everything(client, "recreated, by its old id", first)?;
-    read_everything(client, "recreated", second)?;
+    read_everything(client, "recreated, by its old id", old_id)?;
+    read_everything(client, "recreated", new_id)?;
     produce_batch(client, "the producer of the old topic continues", draft(&[700]).producer(40, 0, 6))?;
     produce_batch(client, "the producer of the old topic starts at sequence 0", draft(&[700]).producer(40, 0, 0))?;
     sessions.fetch(client, "recreated and written")?;
-    read_everything(client, "recreated and written", second)
+    read_everything(client, "recreated and written", new_id)
 }
 
 fn produce_batch(client: &mut Client, label: &str, batch: DraftBatch) -> Result<()> {
@@ -88,7 +88,8 @@ fn delete_topic(client: &mut Client) -> Result<()> {
     client.settle()
 }
 
-/// Sends every request that reports offsets. Versions that use topic ids address the topic by `id`.
+/// Sends ListOffsets, OffsetForLeaderEpoch, Fetch and DescribeProducers, and a Produce to an unknown partition.
+/// Versions that use topic ids address the topic by `id`.
 fn read_everything(client: &mut Client, when: &str, id: Uuid) -> Result<()> {
     for time in [-1, -2, -3, -4, -5, 0, 100, 150, 151, 250, 301, 401, 501, 1_000] {
         // Skip MAX_TIMESTAMP once the log has LogAppendTime batches: the result depends on the clock.
@@ -99,12 +100,17 @@ fn read_everything(client: &mut Client, when: &str, id: Uuid) -> Result<()> {
             client.send(&format!("{when}, time {time}"), v, &list_offsets(TOPIC, &[(0, time)]))?;
         }
     }
-    for (current, leader) in [(-1, 0), (0, 0), (1, 0), (-1, 1), (0, -1)] {
-        let requested =
-            OffsetForLeaderPartition::default().with_current_leader_epoch(current).with_leader_epoch(leader);
+    for (current_epoch, requested_epoch) in [(-1, 0), (0, 0), (1, 0), (-1, 1), (0, -1)] {
+        let requested = OffsetForLeaderPartition::default()
+            .with_current_leader_epoch(current_epoch)
+            .with_leader_epoch(requested_epoch);
         let topic = OffsetForLeaderTopic::default().with_topic(name(TOPIC)).with_partitions(vec![requested]);
         let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]).with_replica_id(BrokerId(-1));
-        client.send(&format!("{when}, current epoch {current}, requested epoch {leader}"), 4, &request)?;
+        client.send(
+            &format!("{when}, current epoch {current_epoch}, requested epoch {requested_epoch}"),
+            4,
+            &request,
+        )?;
     }
     for offset in 0..14 {
         client.fetch(&format!("{when}, from {offset}"), 12, &fetch(TOPIC, vec![part(0, offset)]))?;
@@ -116,9 +122,9 @@ fn read_everything(client: &mut Client, when: &str, id: Uuid) -> Result<()> {
             &fetch_in_version(v, id, vec![part(0, 3), part(1, 0), part(2, 0)]),
         )?;
     }
-    let mut wrong = produce("", 7, draft(&[1]).bytes()?);
-    wrong.topic_data[0].topic_id = id;
-    client.send(&format!("{when}, to an unknown partition by topic id"), 13, &wrong)?;
+    let mut to_unknown_partition = produce("", 7, draft(&[1]).bytes()?);
+    to_unknown_partition.topic_data[0].topic_id = id;
+    client.send(&format!("{when}, to an unknown partition by topic id"), 13, &to_unknown_partition)?;
     super::cluster::producers(client, TOPIC, &[0, 1])
 }
 

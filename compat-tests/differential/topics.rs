@@ -44,7 +44,7 @@ fn creation(client: &mut Client) -> Result<()> {
             assigned(&n("assigned-from-one"), &[(1, &[7])]),
             assigned(&n("assigned-twice"), &[(0, &[7]), (0, &[7])]),
             assigned(&n("assigned-to-nobody"), &[(0, &[])]),
-            assigned(&n("assigned-to-stranger"), &[(0, &[8])]),
+            assigned(&n("assigned-unknown-broker"), &[(0, &[8])]),
             assigned(&n("assigned-to-negative"), &[(0, &[-1])]),
             assigned(&n("assigned-same"), &[(0, &[7, 7])]),
             assigned(&n("assigned-uneven"), &[(0, &[7]), (1, &[7, 8])]),
@@ -55,14 +55,14 @@ fn creation(client: &mut Client) -> Result<()> {
             topic_with(&n("bad-value"), 1, &[("retention.ms", "soon")]),
             topic_with(&n("bad-bound"), 1, &[("segment.bytes", "1")]),
             topic_with(&n("bad-enum"), 1, &[("cleanup.policy", "shred")]),
-            topic_with(&n("bad-pair"), 1, &[("segment.ms", "0")]),
+            topic_with(&n("zero-segment-ms"), 1, &[("segment.ms", "0")]),
             topic_with(&n("local-retention"), 1, &[("local.retention.ms", "9999999999"), ("retention.ms", "5")]),
             topic_with(&n("remote"), 1, &[("remote.storage.enable", "true")]),
-            topic_with(&n("twice-a-key"), 1, &[("retention.ms", "5"), ("retention.ms", "6")]),
+            topic_with(&n("duplicate-key"), 1, &[("retention.ms", "5"), ("retention.ms", "6")]),
             topic(&n("null-value"), 1).with_configs(vec![config("retention.ms", None)]),
-            topic(&n("null-key"), 1).with_configs(vec![config("", Some("x"))]),
+            topic(&n("empty-key"), 1).with_configs(vec![config("", Some("x"))]),
             topic_with(&n("throttled"), 1, &[("leader.replication.throttled.replicas", "0:7")]),
-            topic_with(&n("badly-throttled"), 1, &[("leader.replication.throttled.replicas", "0-7")]),
+            topic_with(&n("bad-throttle-list"), 1, &[("leader.replication.throttled.replicas", "0-7")]),
         ];
         for topic in &topics {
             let label = topic.name.chars().take(30).collect::<String>();
@@ -117,30 +117,31 @@ fn metadata(client: &mut Client) -> Result<()> {
     };
     let known = client.id("plain-7")?;
     for v in 0..=13 {
-        let quiet = |names: &[&str]| metadata_request(names).with_allow_auto_topic_creation(v < 4);
+        // Disable topic auto-creation where the version allows it (v4 and later).
+        let lookup = |names: &[&str]| metadata_request(names).with_allow_auto_topic_creation(v < 4);
         client.send_sorted("all", v, &MetadataRequest::default().with_topics(None), sort)?;
-        client.send_sorted("an empty list", v, &quiet(&[]), sort)?;
-        client.send("known", v, &quiet(&["plain-7"]))?;
-        client.send("twice", v, &quiet(&["plain-7", "plain-7"]))?;
-        client.send("bad name", v, &quiet(&["bad name"]))?;
-        client.send("empty name", v, &quiet(&[""]))?;
+        client.send_sorted("an empty list", v, &lookup(&[]), sort)?;
+        client.send("known", v, &lookup(&["plain-7"]))?;
+        client.send("twice", v, &lookup(&["plain-7", "plain-7"]))?;
+        client.send("bad name", v, &lookup(&["bad name"]))?;
+        client.send("empty name", v, &lookup(&[""]))?;
         if v >= 4 {
-            client.send_sorted("unknown and known", v, &quiet(&["nobody", "plain-7"]), sort)?;
+            client.send_sorted("unknown and known", v, &lookup(&["nobody", "plain-7"]), sort)?;
         }
         client.send(
             "authorized operations of the topic",
             v,
-            &quiet(&["plain-7"]).with_include_topic_authorized_operations(true),
+            &lookup(&["plain-7"]).with_include_topic_authorized_operations(true),
         )?;
         client.send(
             "authorized operations of the cluster",
             v,
-            &quiet(&["plain-7"]).with_include_cluster_authorized_operations(true),
+            &lookup(&["plain-7"]).with_include_cluster_authorized_operations(true),
         )?;
         client.send(
             "authorized operations of an invalid topic",
             v,
-            &quiet(&["no body"]).with_include_topic_authorized_operations(true),
+            &lookup(&["no body"]).with_include_topic_authorized_operations(true),
         )?;
         client.send("by id", v, &by_id(known))?;
         client.send("by an unknown id", v, &by_id(UNKNOWN_ID))?;
@@ -151,7 +152,7 @@ fn metadata(client: &mut Client) -> Result<()> {
         client.send("auto-created", v, &metadata_request(&[&format!("made-{v}")]))?;
         client.settle()?;
         client.send("auto-created, once more", v, &metadata_request(&[&format!("made-{v}")]))?;
-        client.send("internal", v, &quiet(&["__cluster_metadata"]))?;
+        client.send("internal", v, &lookup(&["__cluster_metadata"]))?;
     }
     Ok(())
 }
@@ -160,42 +161,42 @@ fn growth(client: &mut Client) -> Result<()> {
     for v in 0..=3 {
         let topic_name = format!("grow-{v}");
         client.create(&[topic(&topic_name, 1), topic("grow-other", 1).with_name(name(&format!("grow-other-{v}")))])?;
-        let to = |count: i32| {
+        let grow_to = |count: i32| {
             CreatePartitionsTopic::default().with_name(name(&topic_name)).with_count(count).with_assignments(None)
         };
-        let on = |count: i32, lists: &[&[i32]]| {
+        let grow_assigned = |count: i32, lists: &[&[i32]]| {
             let lists = lists.iter().map(|ids| {
                 CreatePartitionsAssignment::default().with_broker_ids(ids.iter().map(|id| BrokerId(*id)).collect())
             });
-            to(count).with_assignments(Some(lists.collect()))
+            grow_to(count).with_assignments(Some(lists.collect()))
         };
-        let request = |topics: Vec<CreatePartitionsTopic>, only: bool| {
-            CreatePartitionsRequest::default().with_topics(topics).with_timeout_ms(10_000).with_validate_only(only)
+        let request = |topics: Vec<CreatePartitionsTopic>, dry_run: bool| {
+            CreatePartitionsRequest::default().with_topics(topics).with_timeout_ms(10_000).with_validate_only(dry_run)
         };
         for (label, topics) in [
             ("none", vec![]),
-            ("the current count", vec![to(1)]),
-            ("zero", vec![to(0)]),
-            ("negative", vec![to(-1)]),
-            ("unknown", vec![to(2).with_name(name("nobody"))]),
-            ("bad name", vec![to(2).with_name(name("bad name"))]),
-            ("empty name", vec![to(2).with_name(name(""))]),
-            ("twice", vec![to(2), to(3)]),
-            ("assigned to an unknown broker", vec![on(2, &[&[8]])]),
-            ("assigned to no broker", vec![on(2, &[&[]])]),
-            ("too few assignments", vec![on(3, &[&[7]])]),
-            ("too many assignments", vec![on(2, &[&[7], &[7]])]),
-            ("an empty list of assignments", vec![on(2, &[])]),
-            ("assigned to the same broker twice", vec![on(2, &[&[7, 7]])]),
-            ("assigned with another replication factor", vec![on(2, &[&[7, 8]])]),
-            ("to two", vec![to(2)]),
-            ("to three, assigned", vec![on(3, &[&[7]])]),
-            ("fewer partitions", vec![to(2)]),
+            ("the current count", vec![grow_to(1)]),
+            ("zero", vec![grow_to(0)]),
+            ("negative", vec![grow_to(-1)]),
+            ("unknown", vec![grow_to(2).with_name(name("nobody"))]),
+            ("bad name", vec![grow_to(2).with_name(name("bad name"))]),
+            ("empty name", vec![grow_to(2).with_name(name(""))]),
+            ("twice", vec![grow_to(2), grow_to(3)]),
+            ("assigned to an unknown broker", vec![grow_assigned(2, &[&[8]])]),
+            ("assigned to no broker", vec![grow_assigned(2, &[&[]])]),
+            ("too few assignments", vec![grow_assigned(3, &[&[7]])]),
+            ("too many assignments", vec![grow_assigned(2, &[&[7], &[7]])]),
+            ("an empty list of assignments", vec![grow_assigned(2, &[])]),
+            ("assigned to the same broker twice", vec![grow_assigned(2, &[&[7, 7]])]),
+            ("assigned with another replication factor", vec![grow_assigned(2, &[&[7, 8]])]),
+            ("to two", vec![grow_to(2)]),
+            ("to three, assigned", vec![grow_assigned(3, &[&[7]])]),
+            ("fewer partitions", vec![grow_to(2)]),
         ] {
             client.send(&format!("validate only, {label}"), v, &request(topics.clone(), true))?;
             client.send(label, v, &request(topics, false))?;
         }
-        let two = vec![to(9), to(9).with_name(name("nobody"))];
+        let two = vec![grow_to(9), grow_to(9).with_name(name("nobody"))];
         client.send_sorted("one good, one bad", v, &request(two, false), |it| {
             it.results.sort_by(|a, b| a.name.cmp(&b.name))
         })?;

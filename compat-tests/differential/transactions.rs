@@ -61,6 +61,7 @@ fn init(id_text: &str) -> InitProducerIdRequest {
 
 /// Waits until the coordinator of the transactional id has loaded, and any commit or abort in progress has completed.
 fn settle(client: &mut Client, transactional_id: &str) -> Result<()> {
+    // COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR.
     const WAITS: [i16; 3] = [14, 15, 16];
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id(transactional_id)]);
     let since = Stopwatch::start();
@@ -78,7 +79,7 @@ fn settle(client: &mut Client, transactional_id: &str) -> Result<()> {
     }
 }
 
-/// Initializes a producer without recording the requests as steps to compare.
+/// Initializes a producer. This is only setup: the responses are not compared with Apache Kafka's.
 fn start(client: &mut Client, transactional_id: &str) -> Result<Producer> {
     settle(client, transactional_id)?;
     let since = Stopwatch::start();
@@ -175,14 +176,14 @@ fn add(client: &mut Client, label: &str, version: i16, request: &AddPartitionsTo
 fn observe(client: &mut Client, when: &str, producer: &Producer) -> Result<()> {
     client.send(when, 0, &producer.describe())?;
     for isolation in [0, 1] {
-        let committed = fetch(TOPIC, vec![fetch_partition(0, 0)]).with_isolation_level(isolation);
-        client.fetch(&format!("{when}, isolation {isolation}"), 12, &committed)?;
+        let fetch_request = fetch(TOPIC, vec![fetch_partition(0, 0)]).with_isolation_level(isolation);
+        client.fetch(&format!("{when}, isolation {isolation}"), 12, &fetch_request)?;
         let latest = list_offsets(TOPIC, &[(0, -1), (1, -1), (2, -1)]).with_isolation_level(isolation);
         client.send(&format!("{when}, isolation {isolation}"), 5, &latest)?;
-        let committed = OffsetFetchRequestTopics::default().with_name(name(TOPIC)).with_partition_indexes(vec![0]);
+        let offsets_topic = OffsetFetchRequestTopics::default().with_name(name(TOPIC)).with_partition_indexes(vec![0]);
         let group = OffsetFetchRequestGroup::default().with_group_id(GroupId(s(GROUP)));
         let offsets = OffsetFetchRequest::default()
-            .with_groups(vec![group.with_topics(Some(vec![committed]))])
+            .with_groups(vec![group.with_topics(Some(vec![offsets_topic]))])
             .with_require_stable(isolation == 1);
         client.send(&format!("{when}, stable {}", isolation == 1), 8, &offsets)?;
     }
@@ -221,15 +222,15 @@ fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     if version >= 4 {
         add(client, "verify two partitions, only one of them added", version, &producer.add(version, &[0, 2], true))?;
     }
-    let v = if version == 5 { 12 } else { 11 };
-    client.send("in the transaction", v, &producer.produce(0, 0)?)?;
-    client.send("a partition that was not added", v, &producer.produce(2, 0)?)?;
-    let v = version.min(4);
-    client.send("without a group", v, &producer.add_offsets(""))?;
+    let produce_version = if version == 5 { 12 } else { 11 };
+    client.send("in the transaction", produce_version, &producer.produce(0, 0)?)?;
+    client.send("a partition that was not added", produce_version, &producer.produce(2, 0)?)?;
+    let add_offsets_version = version.min(4);
+    client.send("without a group", add_offsets_version, &producer.add_offsets(""))?;
     if version < 5 {
         client.send("offsets of a group that was not added", version, &producer.commit_offsets(GROUP, 7))?;
     }
-    client.send("a group", v, &producer.add_offsets(GROUP))?;
+    client.send("a group", add_offsets_version, &producer.add_offsets(GROUP))?;
     client.send("offsets", version, &producer.commit_offsets(GROUP, 10 + i64::from(version)))?;
     client.send("offsets without a group", version, &producer.commit_offsets("", 1))?;
     observe(client, "open", &producer)?;
@@ -258,8 +259,8 @@ fn fenced(client: &mut Client) -> Result<()> {
         let first = start(client, &format!("fenced {version}"))?;
         client.call(3, &first.add(3, &[1], false))?;
         client.call(11, &first.produce(1, 0)?)?;
-        // This InitProducerId starts to abort the open transaction, and returns CONCURRENT_TRANSACTIONS. `start` then
-        // waits for the abort and tries again.
+        // This InitProducerId begins aborting the open transaction, and returns CONCURRENT_TRANSACTIONS. The call to
+        // `start` below waits for the abort and tries again.
         client.send("while a transaction is open", version, &init(&first.id))?;
         let second = start(client, &first.id)?;
         client.send("the new producer", 0, &second.describe())?;
@@ -268,13 +269,13 @@ fn fenced(client: &mut Client) -> Result<()> {
         client.send("fenced", version.min(4), &first.add_offsets(GROUP))?;
         client.send("fenced", 11, &first.produce(1, 2)?)?;
         if version >= 3 {
-            let own = |producer: &Producer| {
+            let reinit = |producer: &Producer| {
                 let request = init(&producer.id).with_producer_id(ProducerId(producer.producer_id));
                 request.with_producer_epoch(producer.epoch)
             };
-            client.send("with the fenced epoch", version, &own(&first))?;
-            client.send("with the new producer's epoch", version, &own(&second))?;
-            client.send("retry with the new producer's epoch", version, &own(&second))?;
+            client.send("with the fenced epoch", version, &reinit(&first))?;
+            client.send("with the new producer's epoch", version, &reinit(&second))?;
+            client.send("retry with the new producer's epoch", version, &reinit(&second))?;
         }
     }
     Ok(())

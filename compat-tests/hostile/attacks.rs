@@ -1,4 +1,4 @@
-//! Attacks that a hostile connection runs.
+//! Attacks on the broker, each over its own connection.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -42,7 +42,9 @@ pub struct Attacker {
     address: String,
     /// The address of the SASL_SSL listener.
     secure: String,
+    /// If set, the name of the only attack to run.
     only: Option<String>,
+    /// Valid request frames, which the attacks send unchanged or mutated.
     seeds: Vec<Vec<u8>>,
     bombs: Vec<Bomb>,
     counts: [AtomicU64; ATTACKS.len()],
@@ -67,22 +69,23 @@ impl Attacker {
     /// Runs one attack on a new connection, and ignores its result.
     pub fn attack(&self, rng: &mut Rng, stop: &AtomicBool) {
         let mut number = rng.below(100);
-        for ((name, of), count) in ATTACKS.iter().zip(&self.counts) {
-            let chosen = self.only.as_ref().map_or(number < *of, |only| only == name);
+        for ((name, percent), count) in ATTACKS.iter().zip(&self.counts) {
+            let chosen = self.only.as_ref().map_or(number < *percent, |only| only == name);
             if chosen {
                 count.fetch_add(1, Ordering::Relaxed);
                 // Ignore errors: the broker is allowed to close an attacker's connection.
                 let _ = self.run(name, rng, stop);
                 return;
             }
-            number = number.saturating_sub(*of);
+            number = number.saturating_sub(*percent);
         }
     }
 
     /// Returns the number of runs of each attack.
     pub fn tally(&self) -> String {
-        let one = |((name, _), count): (&(&str, u64), &AtomicU64)| format!("{name} {}", count.load(Ordering::Relaxed));
-        ATTACKS.iter().zip(&self.counts).map(one).collect::<Vec<_>>().join(", ")
+        let entry =
+            |((name, _), count): (&(&str, u64), &AtomicU64)| format!("{name} {}", count.load(Ordering::Relaxed));
+        ATTACKS.iter().zip(&self.counts).map(entry).collect::<Vec<_>>().join(", ")
     }
 
     fn run(&self, name: &str, rng: &mut Rng, stop: &AtomicBool) -> Result<()> {
@@ -128,14 +131,14 @@ impl Attacker {
             "announced" => {
                 stream.write_all(&(100i32 << 20).to_be_bytes())?;
                 stream.write_all(&[0, 0, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0])?;
-                let some = rng.index(1 << 18);
-                stream.write_all(&vec![0; some])?;
+                let length = rng.index(1 << 18);
+                stream.write_all(&vec![0; length])?;
                 keep_open(rng, stop);
             }
             // Large fetches whose responses are never read.
             "unread" => {
-                let parts: Vec<(i32, i64)> = (0..4).map(|n| (n, 0)).collect();
-                let frame = frames::fetch(TOPIC, &parts, 16 << 20, 0)?;
+                let partitions: Vec<(i32, i64)> = (0..4).map(|n| (n, 0)).collect();
+                let frame = frames::fetch(TOPIC, &partitions, 16 << 20, 0)?;
                 for _ in 0..50 {
                     stream.write_all(&frame)?;
                 }
@@ -184,7 +187,7 @@ impl Attacker {
                 let options: Vec<&str> = options.flat_map(|option| ["-X", option]).chain(["-L", "-m", "1"]).collect();
                 kcat(&self.secure, &options, &[])?;
             }
-            // A connection whose write side is closed right after the request.
+            // "half": a connection whose write side is closed right after the request.
             _ => {
                 stream.write_all(&self.seeds[rng.index(self.seeds.len())])?;
                 stream.shutdown(std::net::Shutdown::Write)?;

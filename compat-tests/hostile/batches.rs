@@ -13,12 +13,12 @@ const NUMBERS: [i32; 9] = [-1, 0, 1, 2, i32::MIN, i32::MAX, 1 << 20, 0x7fff, 61]
 /// # Errors
 /// A batch cannot be encoded.
 pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
-    let honest = || batch([&b"one"[..], b"two", b"three"], None, 1_700_000_000_000);
+    let valid = || batch([&b"one"[..], b"two", b"three"], None, 1_700_000_000_000);
     Ok(match rng.below(8) {
         // A wrong number in the header: length, leader epoch, last offset delta, timestamps, producer id, sequence or
         // record count.
         0..=2 => {
-            let mut batch = honest()?;
+            let mut batch = valid()?;
             let at = [8, 12, 23, 27, 35, 43, 53, 57][rng.index(8)];
             let number = NUMBERS[rng.index(NUMBERS.len())].to_be_bytes();
             if let Some(field) = batch.get_mut(at..at + 4) {
@@ -29,7 +29,7 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
         }
         // A few bytes overwritten with random values.
         3 => {
-            let mut batch = honest()?;
+            let mut batch = valid()?;
             for _ in 0..=rng.below(4) {
                 let at = rng.index(batch.len());
                 if let Some(byte) = batch.get_mut(at) {
@@ -41,11 +41,11 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
         }
         // A payload of random bytes, labelled with a random compression codec that may not exist.
         4 => {
-            let garbage = rng.index(2000);
-            let garbage = rng.bytes(garbage);
+            let length = rng.index(2000);
+            let garbage = rng.bytes(length);
             batch_with_payload(i16::try_from(rng.below(8))?, &garbage, 1 + i32::try_from(rng.below(1000))?, None, 1)?
         }
-        // Records with wrong lengths: of the record, key or value, or the number of headers.
+        // A record with a wrong record length, key length, value length or header count.
         5 => {
             let lengths = [-2, -1, 0, 1, i64::from(i32::MAX), i64::from(i32::MIN), i64::MAX, 1 << 30];
             let mut record = vec![0, 0, 0];
@@ -61,7 +61,7 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
             batch_with_payload(0, &payload, 1, None, 1)?
         }
         6 => {
-            let mut batch = honest()?;
+            let mut batch = valid()?;
             batch.truncate(rng.index(batch.len()));
             batch
         }
@@ -74,7 +74,7 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
     })
 }
 
-/// Returns valid batches: one for each codec, one from an idempotent producer, and a sequence of two batches.
+/// Returns valid batches: one for each codec, one from an idempotent producer, and two concatenated batches.
 ///
 /// # Errors
 /// A codec fails.
@@ -90,15 +90,15 @@ pub fn seeds() -> Result<Vec<(&'static str, Vec<u8>)>> {
     let mut xerial = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".to_vec();
     xerial.extend(u32::try_from(snappy.len())?.to_be_bytes());
     xerial.extend_from_slice(&snappy);
-    let of = |codec: i16, payload: &[u8]| batch_with_payload(codec, payload, 3, None, 1_700_000_000_000);
+    let with_codec = |codec: i16, payload: &[u8]| batch_with_payload(codec, payload, 3, None, 1_700_000_000_000);
     let producer = Producer { id: 1, epoch: 0, sequence: 0 };
     Ok(vec![
         ("none", plain.clone()),
-        ("gzip", of(1, &gzip.finish()?)?),
-        ("snappy-block", of(2, &snappy)?),
-        ("snappy-xerial", of(2, &xerial)?),
-        ("lz4", of(3, &lz4.finish()?)?),
-        ("zstd", of(4, &zstd::encode_all(payload, 3)?)?),
+        ("gzip", with_codec(1, &gzip.finish()?)?),
+        ("snappy-block", with_codec(2, &snappy)?),
+        ("snappy-xerial", with_codec(2, &xerial)?),
+        ("lz4", with_codec(3, &lz4.finish()?)?),
+        ("zstd", with_codec(4, &zstd::encode_all(payload, 3)?)?),
         ("idempotent", batch([&b"value"[..]], Some(producer), 1)?),
         ("two", [plain.clone(), plain].concat()),
     ])

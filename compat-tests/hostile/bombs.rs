@@ -25,7 +25,7 @@ pub fn all() -> Result<Vec<Bomb>> {
     Ok(bombs)
 }
 
-/// Writes the start of a record with a length of almost 1 GiB, then zeros.
+/// Writes a record length field that claims almost 1 GiB, then zeros.
 fn write_zeros(out: &mut dyn Write) -> Result<()> {
     let mut block = vec![0; BLOCK];
     if let Some(start) = block.get_mut(..5) {
@@ -60,14 +60,14 @@ fn zstd() -> Result<Vec<u8>> {
 /// Returns two payloads of compressed zeros: a raw block, and the xerial frames that Java writes. Both expand to less
 /// than [`DECOMPRESSED`] bytes, because Snappy's compression ratio is about 20:1 at best.
 fn snappy() -> Result<[Vec<u8>; 2]> {
-    let block = snap::raw::Encoder::new().compress_vec(&vec![0; MAX_PAYLOAD * 15])?;
-    let small = snap::raw::Encoder::new().compress_vec(&vec![0; BLOCK])?;
+    let raw = snap::raw::Encoder::new().compress_vec(&vec![0; MAX_PAYLOAD * 15])?;
+    let chunk = snap::raw::Encoder::new().compress_vec(&vec![0; BLOCK])?;
     let mut xerial = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01".to_vec();
-    while xerial.len() + small.len() < MAX_PAYLOAD {
-        xerial.extend(u32::try_from(small.len())?.to_be_bytes());
-        xerial.extend_from_slice(&small);
+    while xerial.len() + chunk.len() < MAX_PAYLOAD {
+        xerial.extend(u32::try_from(chunk.len())?.to_be_bytes());
+        xerial.extend_from_slice(&chunk);
     }
-    Ok([block, xerial])
+    Ok([raw, xerial])
 }
 
 /// Returns payloads whose headers announce more data than they contain.
@@ -81,7 +81,7 @@ fn false_headers() -> Vec<Bomb> {
     let sized = [&[0x28, 0xb5, 0x2f, 0xfd, 0xe0][..], &[0xff; 7], &[0x7f], &[7; 64]].concat();
     // An LZ4 frame with a content size of 2^63 and blocks of 4 MiB.
     let lz4 = [&[0x04, 0x22, 0x4d, 0x18, 0x68, 0x70][..], &[0xff; 7], &[0x7f, 0], &[0xff; 64]].concat();
-    // A gzip header with an extra field that never ends.
+    // A gzip header whose extra field claims 65,535 bytes but has only 64.
     let gzip = [&[0x1f, 0x8b, 8, 4, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff][..], &[1; 64]].concat();
     vec![(2, snappy_block), (2, xerial), (4, window), (4, sized), (3, lz4), (1, gzip)]
 }

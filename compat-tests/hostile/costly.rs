@@ -61,7 +61,9 @@ const GROUPS: [(&str, usize, Subscriptions); 2] = [
 #[derive(Clone, Copy, Debug)]
 struct Limits {
     contender: Contender,
+    /// Latency limit for an honest client.
     longest: Duration,
+    /// Limit for a broker's resident memory.
     most_mib: u64,
     /// Time limit for the requests of one kind.
     limit: Duration,
@@ -123,25 +125,25 @@ fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, repor
     }
     kinds.retain(|kind| wanted(&kind.name));
     let creation = kinds::creation(&advertised)?;
-    let of = if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
+    let size = if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
     let test = Mutex::new(CostlyTest { nodes, limits });
     let lock = || test.lock().unwrap_or_else(PoisonError::into_inner);
 
-    let mut checks = vec![Check::new(format!("{of}: {WAITING}"), || lock().run_waiting())];
+    let mut checks = vec![Check::new(format!("{size}: {WAITING}"), || lock().run_waiting())];
     checks.retain(|_| wanted(WAITING));
     for (name, members, subscriptions) in GROUPS.into_iter().filter(|(name, ..)| wanted(name)) {
-        checks.push(Check::new(format!("{of}: {name}"), move || lock().large_group(name, members, subscriptions)));
+        checks.push(Check::new(format!("{size}: {name}"), move || lock().large_group(name, members, subscriptions)));
     }
     for kind in &kinds {
-        checks.push(Check::new(format!("{of}: {}", kind.name), || lock().run_kind(kind)));
+        checks.push(Check::new(format!("{size}: {}", kind.name), || lock().run_kind(kind)));
     }
     ensure!(!checks.is_empty() || wanted(CREATION), "no kind of request has a name that starts with `{prefix}`");
-    checks.push(Check::new(format!("{of}: afterwards everything is there and works"), || lock().afterwards()));
+    checks.push(Check::new(format!("{size}: afterwards everything is there and works"), || lock().afterwards()));
     // Run this check near the end: if the broker did create the topics, they would slow down later checks.
     if wanted(CREATION) {
-        checks.push(Check::new(format!("{of}: {CREATION}"), || lock().create_topics(&creation)));
+        checks.push(Check::new(format!("{size}: {CREATION}"), || lock().create_topics(&creation)));
     }
-    checks.push(Check::new(format!("{of}: no panic"), || lock().no_panic()));
+    checks.push(Check::new(format!("{size}: no panic"), || lock().no_panic()));
     report.run(&checks, 1);
     Ok(())
 }
@@ -153,6 +155,7 @@ struct CostlyTest {
 
 /// Measurements of honest clients and brokers.
 struct Measured {
+    /// Highest latency of any honest client.
     longest: Duration,
     /// Highest resident memory of any broker during the attack (`most_kib`) and after it (`kept_kib`).
     most_kib: u64,
@@ -176,9 +179,9 @@ impl CostlyTest {
         let bursts = kind.bursts(self.nodes.leaders(TOPIC)?.0)?;
         let (measured, responses) = self.retry_once(|test| test.bursts(&bursts, kind.by_hand))?;
         let (done, rejected) = (responses.bursts, responses.rejected);
-        let all = CLIENTS * bursts.len() * if kind.by_hand { self.nodes.running().count() } else { 1 };
-        let bytes = responses.bytes >> 10;
-        self.check_limits(&measured, &format!("{done} of {all} bursts finished, {rejected} rejected; read {bytes} KiB"))
+        let total = CLIENTS * bursts.len() * if kind.by_hand { self.nodes.running().count() } else { 1 };
+        let kib = responses.bytes >> 10;
+        self.check_limits(&measured, &format!("{done} of {total} bursts finished, {rejected} rejected; read {kib} KiB"))
     }
 
     /// Restarts brokers that died during the previous check, and waits until all replicas are in sync.
@@ -216,9 +219,9 @@ impl CostlyTest {
         Ok((measured, sum.into_inner().unwrap_or_else(PoisonError::into_inner)))
     }
 
-    /// Runs the attack `harm` while an honest client uses each broker. The honest clients keep running until the
+    /// Runs `attack` while an honest client uses each broker. The honest clients keep running until the
     /// brokers are idle again.
-    fn with_honest_clients(&mut self, harm: impl FnOnce(&[String]) -> Result<()> + Send) -> Result<Measured> {
+    fn with_honest_clients(&mut self, attack: impl FnOnce(&[String]) -> Result<()> + Send) -> Result<Measured> {
         self.restart_stopped()?;
         let before = self.nodes.leaders(honest::TOPIC)?.1;
         let mut clients = Vec::new();
@@ -233,15 +236,15 @@ impl CostlyTest {
         }
         let (watch, used) = (Stopwatch::start(), self.used_by_others()?);
         let stop = AtomicBool::new(false);
-        let (harmed, most_kib, is_idle) = std::thread::scope(|scope| {
+        let (attack_result, most_kib, is_idle) = std::thread::scope(|scope| {
             for (address, client) in &mut clients {
                 let stop = &stop;
                 scope.spawn(move || client.run(address, stop));
             }
             pause::until(Stopwatch::start(), Duration::from_millis(50));
-            let harm_thread = scope.spawn(|| harm(&addresses));
+            let attack_thread = scope.spawn(|| attack(&addresses));
             let mut most_kib = 0;
-            while !harm_thread.is_finished() {
+            while !attack_thread.is_finished() {
                 most_kib = most_kib.max(self.resident());
                 pause::short();
             }
@@ -251,18 +254,18 @@ impl CostlyTest {
                 self.nodes.kill();
             }
             stop.store(true, Ordering::Relaxed);
-            (harm_thread.join().unwrap_or_else(|_| bail!("a client panicked")), most_kib, is_idle)
+            (attack_thread.join().unwrap_or_else(|_| bail!("a client panicked")), most_kib, is_idle)
         });
         let mib = most_kib >> 10;
         ensure!(is_idle, "the brokers are still busy {} s after the attack and used {mib} MiB", IDLE_TIMEOUT.as_secs());
         ensure!(most_kib <= KILL_ABOVE_KIB, "a broker used {mib} MiB and was killed");
         for (id, it) in self.nodes.running() {
             let ended = it.process.wait(Duration::ZERO);
-            let result = it.site.log();
-            let why = result.lines().rfind(|line| FATAL.iter().any(|word| line.contains(word))).unwrap_or_default();
+            let log = it.site.log();
+            let why = log.lines().rfind(|line| FATAL.iter().any(|word| line.contains(word))).unwrap_or_default();
             ensure!(ended.is_none(), "broker {id} ended with {ended:?}: {why}");
         }
-        harmed?;
+        attack_result?;
         let mut longest = Duration::ZERO;
         for (_, client) in &clients {
             longest = longest.max(client.longest()?);
@@ -301,8 +304,8 @@ impl CostlyTest {
             let (before, watch) = (cpu(), Stopwatch::start());
             pause::until(watch, Duration::from_millis(100));
             // A broker counts as idle below 40% of one CPU. The honest clients alone cause less load than that.
-            let most = watch.elapsed() * 2 / 5;
-            if cpu().iter().zip(before).all(|(now, before)| now.saturating_sub(before) < most) {
+            let idle_threshold = watch.elapsed() * 2 / 5;
+            if cpu().iter().zip(before).all(|(now, before)| now.saturating_sub(before) < idle_threshold) {
                 return true;
             }
         }
@@ -352,13 +355,13 @@ impl CostlyTest {
         }
         let frames = by_leader.values().map(|it| frames::fetch_endless(TOPIC, it)).collect::<Result<Vec<_>>>()?;
         let idle: Vec<i32> = by_leader.values().filter_map(|led| led.last().copied()).collect();
-        let (measured, each_second) = self.retry_once(|test| {
-            let mut each_second = 0.0;
+        let (measured, per_second) = self.retry_once(|test| {
+            let mut per_second = 0.0;
             let measured = test
-                .with_honest_clients(|addresses| waiting::run(addresses, &frames, &idle).map(|it| each_second = it))?;
-            Ok((measured, each_second))
+                .with_honest_clients(|addresses| waiting::run(addresses, &frames, &idle).map(|it| per_second = it))?;
+            Ok((measured, per_second))
         })?;
-        self.check_limits(&measured, &format!("an idle consumer gets {each_second:.0} responses a second"))
+        self.check_limits(&measured, &format!("an idle consumer gets {per_second:.0} responses a second"))
     }
 
     /// Runs a large consumer group alongside honest clients.
@@ -372,10 +375,10 @@ impl CostlyTest {
 
     /// Repeats a measurement once if an honest client waited too long: the machine may have paused, but is unlikely to
     /// do so twice.
-    fn retry_once<T>(&mut self, act: impl Fn(&mut Self) -> Result<(Measured, T)>) -> Result<(Measured, T)> {
-        let first = act(self)?;
+    fn retry_once<T>(&mut self, measure: impl Fn(&mut Self) -> Result<(Measured, T)>) -> Result<(Measured, T)> {
+        let first = measure(self)?;
         let may_be_stall = first.0.longest > self.limits.longest && first.0.longest < MAX_STALL;
-        if may_be_stall { act(self) } else { Ok(first) }
+        if may_be_stall { measure(self) } else { Ok(first) }
     }
 
     /// Tries to auto-create too many topics at once, and verifies that they are not created. As in Apache Kafka, the

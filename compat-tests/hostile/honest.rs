@@ -82,9 +82,9 @@ impl HonestClient {
     fn round(&mut self, connection: &mut Connection) -> Result<()> {
         let value = format!("honest {}", self.rounds);
         let batch = batch([value.as_bytes()], None, i64::try_from(stopwatch::now_ms())?)?;
-        let (_, parts) =
+        let (_, results) =
             frames::decode_produce(connection.exchange(frames::produce(TOPIC, -1, &[(self.partition, &batch)])?)?)?;
-        ensure!(parts == [(self.partition, 0, self.rounds)], "Produce returned {parts:?} in round {}", self.rounds);
+        ensure!(results == [(self.partition, 0, self.rounds)], "Produce returned {results:?} in round {}", self.rounds);
         let response = connection.exchange(frames::fetch(TOPIC, &[(self.partition, self.rounds)], 1 << 20, 500)?)?;
         let (_, _, bytes) = frames::decode_fetch(response)?.pop().context("the response has no partition")?;
         let found = records(&bytes)?;
@@ -94,20 +94,23 @@ impl HonestClient {
         Ok(())
     }
 
-    /// Verifies that no round failed, and none took longer than `longest`.
+    /// Verifies that no round failed, and none took longer than `limit`.
     ///
     /// # Errors
     /// A round failed or took too long.
-    pub fn verify(&self, longest: Duration) -> Result<String> {
+    pub fn verify(&self, limit: Duration) -> Result<String> {
         ensure!(self.fault.is_none(), "{}", self.fault.as_deref().unwrap_or_default());
         let mut durations = self.durations.clone();
         durations.sort();
-        let at = |part: usize| {
-            durations.get((durations.len() * part / 1000).min(durations.len().saturating_sub(1))).copied()
+        let quantile = |per_mille: usize| {
+            durations.get((durations.len() * per_mille / 1000).min(durations.len().saturating_sub(1))).copied()
         };
-        let (p50, p99, max) =
-            (at(500).context("no rounds")?, at(990).context("no rounds")?, at(1000).context("no rounds")?);
-        ensure!(max <= longest, "a round took {max:?} (p50 {p50:?}, p99 {p99:?})");
+        let (p50, p99, max) = (
+            quantile(500).context("no rounds")?,
+            quantile(990).context("no rounds")?,
+            quantile(1000).context("no rounds")?,
+        );
+        ensure!(max <= limit, "a round took {max:?} (p50 {p50:?}, p99 {p99:?})");
         Ok(format!("completed {} rounds, latency p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}", self.rounds))
     }
 
@@ -167,7 +170,12 @@ impl KcatClient {
         let consumed = run(&["-C", "-t", topic, "-p", "0", "-o", "beginning", "-e", "-q"], &[])?;
         ensure!(consumed.ends_with(&sent), "produced {sent:?}, but the last record is {:?}", consumed.lines().last());
         self.rounds += 1;
-        ensure!(consumed.lines().count() == self.rounds, "{} lines, not {}", consumed.lines().count(), self.rounds);
+        ensure!(
+            consumed.lines().count() == self.rounds,
+            "consumed {} records, but produced {}",
+            consumed.lines().count(),
+            self.rounds
+        );
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use crate::rng::Rng;
 pub fn mutated(frame: &[u8], rng: &mut Rng) -> Vec<u8> {
     let mut frame = frame.to_vec();
     for _ in 0..=rng.below(4) {
-        // Leave length, API key and version intact, so that the broker goes on to decode the request.
+        // Leave the first 8 bytes intact: the length prefix, the API key and the API version.
         let at = 8 + rng.index(frame.len().saturating_sub(8));
         match rng.below(8) {
             0 | 1 => put(&mut frame, at, &[rng.next_u64().to_le_bytes()[0]]),
@@ -16,8 +16,8 @@ pub fn mutated(frame: &[u8], rng: &mut Rng) -> Vec<u8> {
             4 => put(&mut frame, at, &[0xff, 0xff, 0xff, 0xff, [0x07, 0x0f, 0xff][rng.index(3)]]),
             5 => frame.truncate(at),
             6 => {
-                let extra = rng.index(64);
-                frame.extend(rng.bytes(extra));
+                let extra_len = rng.index(64);
+                frame.extend(rng.bytes(extra_len));
             }
             _ => {
                 let copy: Vec<u8> = frame.get(at..).unwrap_or_default().iter().copied().take(rng.index(32)).collect();

@@ -29,12 +29,13 @@ const MAX_FORM: usize = 10_000;
 pub struct AuthorizationServer {
     /// The URL without a path.
     url: String,
+    /// The number of tokens issued so far.
     tokens: Arc<AtomicU32>,
 }
 
 /// The state of the server's thread.
 struct State {
-    /// The published key.
+    /// The published key set (JWKS), which has one key.
     keys: Value,
     signing: EncodingKey,
     lifetime_seconds: u64,
@@ -154,7 +155,7 @@ fn asserted_user(form: &str) -> Option<String> {
     claims.get("sub")?.as_str().filter(|_| is_valid).map(str::to_owned)
 }
 
-/// Returns the `client_id` of a query to Azure's instance metadata service, or `None` if a parameter is missing.
+/// Imitates Azure's instance metadata service. Returns the query's `client_id`, or `None` if a parameter is missing.
 fn managed_identity(query: &str) -> Option<String> {
     parameter(query, "api-version").and(parameter(query, "resource"))?;
     parameter(query, "client_id").map(str::to_owned)

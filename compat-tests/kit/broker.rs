@@ -60,8 +60,7 @@ pub struct Broker {
 }
 
 impl Node {
-    /// Writes `server.properties` into this directory, which is created if missing. The ports are chosen here and never
-    /// change.
+    /// Writes `server.properties` into `dir`, which is created if missing. The ports are chosen here and never change.
     ///
     /// # Errors
     /// The directory cannot be written, or no port is free.

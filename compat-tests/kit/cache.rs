@@ -21,17 +21,17 @@ pub fn cached(name: &str, files: &[(&str, &str)], make: impl FnOnce(&Path) -> Re
     }
     std::fs::create_dir_all(&cache).with_context(|| format!("cannot make {}", cache.display()))?;
     // Build under a temporary name and rename at the end, so that later runs never use an incomplete folder.
-    let making = tempfile::Builder::new().prefix("making-").tempdir_in(&cache)?;
+    let staging = tempfile::Builder::new().prefix("making-").tempdir_in(&cache)?;
     for (file, text) in files {
-        let path = making.path().join(file);
+        let path = staging.path().join(file);
         path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
         std::fs::write(path, text)?;
     }
-    make(making.path())?;
-    let here = making.keep();
-    if let Err(error) = std::fs::rename(&here, &dir) {
+    make(staging.path())?;
+    let built = staging.keep();
+    if let Err(error) = std::fs::rename(&built, &dir) {
         // Discard this copy. If another run has made the folder in the meantime, use that one.
-        let _ = std::fs::remove_dir_all(&here);
+        let _ = std::fs::remove_dir_all(&built);
         if !dir.is_dir() {
             return Err(error).with_context(|| format!("cannot make {}", dir.display()));
         }

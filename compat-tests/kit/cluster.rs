@@ -12,7 +12,7 @@ use super::properties::{Layout, Quorum};
 use super::stopwatch::Stopwatch;
 use crate::raw::Connection;
 
-/// Node ids: deliberately neither defaults nor consecutive.
+/// Node ids, chosen to have gaps and to differ from the default id.
 pub const IDS: [i32; 3] = [3, 5, 8];
 /// Time limit for a cluster to start on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -42,7 +42,7 @@ impl Cluster {
     pub fn prepare(dir: &Path, layout: &Layout) -> Result<Vec<Node>> {
         let ports: Vec<(i32, u16, u16)> =
             IDS.iter().map(|id| Ok((*id, port::free()?, port::free()?))).collect::<Result<_>>()?;
-        let voters: Vec<String> = ports.iter().map(|(id, _, at)| format!("{id}@127.0.0.1:{at}")).collect();
+        let voters: Vec<String> = ports.iter().map(|(id, _, port)| format!("{id}@127.0.0.1:{port}")).collect();
         let nodes = ports.iter().map(|(id, port, controller_port)| {
             let mut layout = Layout { node_id: *id, quorum: Quorum::Static, ..layout.clone() };
             let defaults = [
@@ -77,8 +77,9 @@ impl Cluster {
         // Start the nodes in parallel: no node responds until a majority of the voters is up.
         let brokers = std::thread::scope(|scope| {
             let starts: Vec<_> = nodes.iter().map(|node| scope.spawn(move || node.start(kind))).collect();
-            let ended = starts.into_iter().map(|it| it.join().map_err(|_| anyhow!("node startup panicked"))?.map(Some));
-            ended.collect::<Result<Vec<_>>>()
+            let results =
+                starts.into_iter().map(|it| it.join().map_err(|_| anyhow!("node startup panicked"))?.map(Some));
+            results.collect::<Result<Vec<_>>>()
         })?;
         let cluster = Self { kind, nodes, brokers };
         cluster.wait_for_brokers()?;
@@ -155,10 +156,10 @@ impl Cluster {
         let brokers: Vec<Broker> = self.brokers.iter_mut().filter_map(Option::take).collect();
         // A controlled shutdown needs a majority of the voters, which is lost while the last two nodes stop. Apache
         // Kafka would then wait for five minutes, so kill its last two nodes instead.
-        let with_majority = brokers.len().saturating_sub(2);
-        let always_stops = self.kind == Kind::Ottla;
+        let stops_with_majority = brokers.len().saturating_sub(2);
+        let can_stop_without_majority = self.kind == Kind::Ottla;
         for (at, broker) in brokers.into_iter().enumerate() {
-            if clean && (always_stops || at < with_majority) {
+            if clean && (can_stop_without_majority || at < stops_with_majority) {
                 broker.stop()?;
             } else {
                 broker.kill();

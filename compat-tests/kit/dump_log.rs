@@ -1,4 +1,4 @@
-//! Finds faults in the output of Kafka's `DumpLogSegments`, because the tool's exit status does not report them.
+//! Searches the output of Kafka's `DumpLogSegments` for reports of faulty logs. The exit status does not reveal them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -47,9 +47,9 @@ impl Compacted {
         self
     }
 
-    fn may_have_gap(&self, file: &str, after: i64) -> bool {
+    fn may_have_gap(&self, file: &str, before_gap: i64) -> bool {
         let partition = Path::new(file).parent().and_then(Path::file_name).map(|name| name.to_string_lossy());
-        partition.and_then(|name| self.0.get(name.as_ref()).copied()).is_some_and(|end| after < end)
+        partition.and_then(|name| self.0.get(name.as_ref()).copied()).is_some_and(|end| before_gap < end)
     }
 }
 
@@ -77,10 +77,10 @@ pub fn faults<'a>(output: &'a str, compacted: &Compacted) -> Vec<&'a str> {
     for line in output.lines() {
         if let Some(name) = line.strip_prefix("Non-consecutive offsets in ") {
             file = name.trim();
-        } else if let Some((before, _)) = line.split_once(" is followed by ") {
+        } else if let Some((before_gap, _)) = line.split_once(" is followed by ") {
             // Ignore a gap after offset -1: the tool reports one for every segment of a log except the first.
-            let before = before.trim().parse().unwrap_or(i64::MAX);
-            if before != -1 && !compacted.may_have_gap(file, before) {
+            let before_gap = before_gap.trim().parse().unwrap_or(i64::MAX);
+            if before_gap != -1 && !compacted.may_have_gap(file, before_gap) {
                 faults.push(line);
             }
         } else if FAULTS.iter().any(|fault| line.contains(fault)) {

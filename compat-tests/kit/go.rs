@@ -11,9 +11,9 @@ use super::paths;
 /// # Errors
 /// No environment variable names a cache directory.
 pub fn go() -> Result<Command> {
-    let ours = paths::cache()?.join("tools/go/bin/go");
-    if ours.is_file() {
-        let mut go = Command::new(ours);
+    let cached = paths::cache()?.join("tools/go/bin/go");
+    if cached.is_file() {
+        let mut go = Command::new(cached);
         // The cached toolchain is the pinned version, so stop it from downloading another one.
         go.env("GOTOOLCHAIN", "local").env_remove("GOROOT");
         return Ok(go);

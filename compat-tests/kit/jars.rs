@@ -81,8 +81,8 @@ impl Release {
     /// Returns the release's `pom.xml`. Omits the tools that were not published for 4.4.0; brokers do not need them.
     fn pom(self) -> String {
         let absent = ["connect-file", "connect-mirror", "trogdor"];
-        let is_there = |line: &&str| self == Self::Judge || !absent.iter().any(|artifact| line.contains(artifact));
-        POM.split_inclusive('\n').filter(is_there).collect::<String>().replace(VERSION, self.version())
+        let is_published = |line: &&str| self == Self::Judge || !absent.iter().any(|artifact| line.contains(artifact));
+        POM.split_inclusive('\n').filter(is_published).collect::<String>().replace(VERSION, self.version())
     }
 
     fn fetch(self) -> Result<Jars> {
@@ -98,8 +98,8 @@ impl Release {
             run(maven, dir).map(drop)
         })?
         .join("libs");
-        let programs = [("Launcher.java", LAUNCHER), ("NewTopics.java", NEW_TOPICS), ("log4j2.xml", LOG4J)];
-        let launcher = cached("launcher", &programs, |dir| {
+        let sources = [("Launcher.java", LAUNCHER), ("NewTopics.java", NEW_TOPICS), ("log4j2.xml", LOG4J)];
+        let launcher = cached("launcher", &sources, |dir| {
             let mut javac = Command::new("javac");
             javac.arg("-cp").arg(format!("{}/*", libs.display())).args(["Launcher.java", "NewTopics.java"]);
             run(javac, dir).map(drop)

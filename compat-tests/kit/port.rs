@@ -17,7 +17,7 @@ static USED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 /// Returns a free port on the loopback interface, a different one on each call.
 ///
 /// # Errors
-/// No port is free.
+/// None of 1000 randomly chosen ports is free.
 pub fn free() -> Result<u16> {
     let random = RandomState::new();
     for attempt in 0..1000 {
@@ -28,5 +28,5 @@ pub fn free() -> Result<u16> {
             return Ok(port);
         }
     }
-    bail!("no port from {} to {} is free", PORTS.start, PORTS.end - 1)
+    bail!("found no free port from {} to {}", PORTS.start, PORTS.end - 1)
 }

@@ -41,10 +41,10 @@ impl Process {
     /// The same as for [`Process::start`].
     pub fn start_piped(command: Command, log: &Path) -> Result<(Self, PipeWriter, PipeReader)> {
         let err = File::options().create(true).append(true).open(log)?;
-        let ((stdin, to), (from, stdout)) = (io::pipe()?, io::pipe()?);
+        let ((stdin, to_child), (from_child, stdout)) = (io::pipe()?, io::pipe()?);
         let mut command = killed_with_parent(&command);
         command.stdin(stdin).stdout(stdout).stderr(err);
-        Ok((Self::started_as(command, log)?, to, from))
+        Ok((Self::started_as(command, log)?, to_child, from_child))
     }
 
     fn started_as(mut command: Command, log: &Path) -> Result<Self> {
@@ -74,9 +74,9 @@ impl Process {
 
     /// Waits up to `limit` for the process to exit. Returns `None` if it is still running.
     pub fn wait(&self, limit: Duration) -> Option<ExitStatus> {
-        let running =
+        let wait_result =
             self.exit_status.1.wait_timeout_while(lock(&self.exit_status.0), limit, |status| status.is_none());
-        *running.unwrap_or_else(|poisoned| poisoned.into_inner()).0
+        *wait_result.unwrap_or_else(|poisoned| poisoned.into_inner()).0
     }
 
     /// Sends SIGTERM and returns the exit status.
@@ -226,8 +226,8 @@ fn killed_with_parent(command: &Command) -> Command {
     wrapped
 }
 
-/// Starts the program on a thread that lives as long as this process. `--pdeathsig` kills a child when the thread that
-/// spawned it ends, so spawning from the caller's thread could kill a program that is still in use.
+/// Spawns the child from a thread that lives as long as the test program. `--pdeathsig` kills a child when the thread
+/// that spawned it ends, so spawning from the caller's thread could kill a program that is still in use.
 fn spawn(command: Command) -> Result<Child> {
     type Request = (Command, Sender<io::Result<Child>>);
     static SPAWNER: OnceLock<Mutex<Sender<Request>>> = OnceLock::new();

@@ -1,4 +1,4 @@
-//! Runs a command-line client with some input: kcat (which is built on librdkafka) or `ottla` itself.
+//! Runs a command-line client, either kcat (which is built on librdkafka) or `ottla` itself, and captures its output.
 
 use std::ffi::OsStr;
 use std::io::Write;
@@ -12,7 +12,7 @@ use super::tools::Output;
 /// Runs kcat with these arguments and this stdin.
 ///
 /// # Errors
-/// kcat cannot be run. If the program runs and fails, that is reported in [`Output::status`] instead.
+/// The `timeout` command that wraps kcat cannot be run. A missing or failing kcat shows in [`Output::status`] instead.
 pub fn kcat(address: &str, args: &[&str], input: &[u8]) -> Result<Output> {
     let args = [&["-b", address], args].concat();
     run(OsStr::new("kcat"), &args, input).context("kcat cannot be run: `cargo x setup` installs it")
@@ -21,7 +21,7 @@ pub fn kcat(address: &str, args: &[&str], input: &[u8]) -> Result<Output> {
 /// Runs a command of `ottla` with these arguments and this stdin.
 ///
 /// # Errors
-/// There is no build of `ottla`. If the program runs and fails, that is reported in [`Output::status`] instead.
+/// `ottla` has not been built. If the program runs and fails, that is reported in [`Output::status`] instead.
 pub fn ottla(args: &[&str], input: &[u8]) -> Result<Output> {
     run(paths::ottla()?.as_os_str(), args, input)
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::jars::Release;
 
-/// How `server.properties` names the controller quorum.
+/// How `server.properties` specifies the controller quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quorum {
     /// Dynamic quorum (KIP-853): `controller.quorum.bootstrap.servers`. The voters are in the metadata log, which is
@@ -23,7 +23,7 @@ pub struct Layout {
     pub quorum: Quorum,
     /// Number of `log.dirs`.
     pub dirs: usize,
-    /// Release of Apache Kafka to use when Kafka runs on the node.
+    /// Release of Apache Kafka to use if the node runs Kafka rather than Ottla.
     pub release: Release,
     /// The initial SCRAM users, as arguments of `format --add-scram`.
     pub users: Vec<String>,
@@ -78,17 +78,17 @@ impl Layout {
 
     /// Returns the text of `server.properties` for these ports, with the log directories in `dir`.
     pub fn text(&self, dir: &Path, port: u16, controller_port: u16) -> String {
-        let (id, at) = (self.node_id, format!("127.0.0.1:{controller_port}"));
+        let (id, controller_address) = (self.node_id, format!("127.0.0.1:{controller_port}"));
         let dirs: Vec<String> = (0..self.dirs).map(|n| dir.join(format!("data-{n}")).display().to_string()).collect();
         let (mut listeners, mut protocols) = (
-            format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://{at}"),
+            format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://{controller_address}"),
             "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned(),
         );
         for ExtraListener { name, protocol, port } in &self.listeners {
             listeners += &format!(",{name}://localhost:{port}");
             protocols += &format!(",{name}:{protocol}");
         }
-        let mut rows = vec![
+        let mut properties = vec![
             ("process.roles", "broker,controller".to_owned()),
             ("node.id", id.to_string()),
             ("listeners", listeners.clone()),
@@ -96,8 +96,8 @@ impl Layout {
             ("controller.listener.names", "CONTROLLER".to_owned()),
             ("listener.security.protocol.map", protocols),
             match self.quorum {
-                Quorum::Dynamic => ("controller.quorum.bootstrap.servers", at),
-                Quorum::Static => ("controller.quorum.voters", format!("{id}@{at}")),
+                Quorum::Dynamic => ("controller.quorum.bootstrap.servers", controller_address),
+                Quorum::Static => ("controller.quorum.voters", format!("{id}@{controller_address}")),
             },
             ("log.dirs", dirs.join(",")),
             ("num.partitions", "4".to_owned()),
@@ -108,9 +108,9 @@ impl Layout {
             ("share.coordinator.state.topic.min.isr", "1".to_owned()),
             ("group.initial.rebalance.delay.ms", "0".to_owned()),
         ];
-        rows.retain(|(key, _)| !self.extra.iter().any(|(other, _)| other == key));
+        properties.retain(|(key, _)| !self.extra.iter().any(|(other, _)| other == key));
         let extra = self.extra.iter().map(|(key, value)| (key.as_str(), value.clone()));
-        rows.into_iter().chain(extra).fold(String::new(), |mut text, (key, value)| {
+        properties.into_iter().chain(extra).fold(String::new(), |mut text, (key, value)| {
             // Writing to a String never fails, so ignore the result.
             let _ = writeln!(text, "{key}={value}");
             text

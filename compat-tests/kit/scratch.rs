@@ -20,8 +20,8 @@ impl Scratch {
     /// # Errors
     /// The system's temporary directory is not writable.
     pub fn new(name: &str) -> Result<Self> {
-        let safe: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
-        let dir = tempfile::Builder::new().prefix(&format!("ottla-{safe}-")).tempdir()?;
+        let safe_name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
+        let dir = tempfile::Builder::new().prefix(&format!("ottla-{safe_name}-")).tempdir()?;
         Ok(Self { path: dir.path().to_owned(), dir: Some(dir), keep: AtomicBool::new(false) })
     }
 

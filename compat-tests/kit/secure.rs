@@ -8,7 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use super::broker::Node;
 use super::{Layout, port};
 
-/// The user with a SCRAM credential.
+/// The SCRAM credential of the user `alice`.
 const USER: &str = "SCRAM-SHA-512=[name=alice,password=secret]";
 const MODULES: &str = "org.apache.kafka.common.security";
 
@@ -68,8 +68,8 @@ impl SecureNode {
     /// Returns the options with which kcat logs in. They select PLAIN, because Debian's kcat fails with SCRAM, even
     /// against Apache Kafka.
     pub fn kcat_options(&self) -> Vec<String> {
-        let authority = format!("ssl.ca.location={}", self.certificates.join("ca.pem").display());
-        let options = ["security.protocol=SASL_SSL", &authority, "sasl.mechanism=PLAIN", "sasl.username=alice"];
+        let ca_option = format!("ssl.ca.location={}", self.certificates.join("ca.pem").display());
+        let options = ["security.protocol=SASL_SSL", &ca_option, "sasl.mechanism=PLAIN", "sasl.username=alice"];
         let options = options.into_iter().chain(["sasl.password=secret"]);
         options.flat_map(|option| ["-X".to_owned(), option.to_owned()]).collect()
     }
@@ -79,7 +79,7 @@ impl SecureNode {
 pub const BETWEEN_NODES: &str = "NODES";
 
 /// Returns the properties for SASL_SSL between nodes, with frequent re-authentication. Creates the nodes' certificate
-/// in this folder.
+/// in `folder`.
 ///
 /// # Errors
 /// A file cannot be written.
@@ -113,7 +113,7 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Creates an authority whose files are in this folder.
+    /// Creates an authority whose files are in `folder`.
     ///
     /// # Errors
     /// A file cannot be written.

@@ -13,7 +13,7 @@ pub fn segments(partition: &Path) -> Result<BTreeMap<i64, PathBuf>> {
     let mut segments = BTreeMap::new();
     for file in std::fs::read_dir(partition)? {
         let path = file?.path();
-        if path.extension().is_some_and(|end| end == "log") {
+        if path.extension().is_some_and(|extension| extension == "log") {
             let stem = path.file_stem().context("a segment file has no name")?.to_string_lossy();
             segments.insert(stem.parse()?, path);
         }

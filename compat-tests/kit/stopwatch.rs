@@ -1,4 +1,4 @@
-//! The only code of the test suites that reads the clock.
+//! A stopwatch and the current time. No other code in the test suites reads the clock.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -36,10 +36,11 @@ impl Output {
     }
 }
 
-/// A JVM that runs the main classes of tools, several at a time. It ends when dropped.
+/// A JVM that runs the main classes of tools, several at a time. Dropping this value kills the JVM.
 #[derive(Debug)]
 pub struct Tools {
     child: Child,
+    /// The JVM's stdin, and the id of the last call.
     stdin: Mutex<Option<(ChildStdin, i32)>>,
     running: Arc<Mutex<BTreeMap<i32, Sender<Output>>>>,
 }
@@ -83,8 +84,8 @@ impl Tools {
     /// # Errors
     /// The JVM has ended or the tool does not finish. A nonzero exit status is not an error here.
     pub fn run(&self, main: &str, args: &[&str]) -> Result<Output> {
-        let output = self.begin(main, args)?;
-        output.recv_timeout(LIMIT).with_context(|| format!("{main} {args:?} did not finish"))
+        let receiver = self.begin(main, args)?;
+        receiver.recv_timeout(LIMIT).with_context(|| format!("{main} {args:?} did not finish"))
     }
 
     /// Starts a main class without waiting. The output arrives on the channel when the tool has finished.
@@ -93,11 +94,11 @@ impl Tools {
     /// The JVM has ended.
     pub fn begin(&self, main: &str, args: &[&str]) -> Result<Receiver<Output>> {
         let mut guard = lock(&self.stdin);
-        let (stdin, last) = guard.as_mut().context("the JVM has ended")?;
-        *last += 1;
+        let (stdin, last_id) = guard.as_mut().context("the JVM has ended")?;
+        *last_id += 1;
         let (sender, receiver) = channel();
-        lock(&self.running).insert(*last, sender);
-        let mut request = last.to_be_bytes().to_vec();
+        lock(&self.running).insert(*last_id, sender);
+        let mut request = last_id.to_be_bytes().to_vec();
         request.extend(u32::try_from(args.len() + 1)?.to_be_bytes());
         for text in std::iter::once(&main).chain(args) {
             request.extend(u32::try_from(text.len())?.to_be_bytes());

@@ -68,10 +68,10 @@ pub fn wait_for_transaction_coordinator(connection: &mut Connection, id: &str) -
     Ok(())
 }
 
-/// Creates a topic and waits until each partition has a leader.
+/// Creates a topic and waits until the connected broker leads all its partitions.
 ///
 /// # Errors
-/// The broker rejects the request, or a partition has no leader in time.
+/// The broker rejects the request, or does not become the leader in time.
 pub fn create(connection: &mut Connection, topic: &str, partitions: i32) -> Result<()> {
     create_with(connection, topic, partitions, &[])
 }
@@ -159,14 +159,14 @@ pub fn delete_records(connection: &mut Connection, topic: &str, partition: i32, 
     Ok(())
 }
 
-/// Waits until every partition has a leader that responds to ListOffsets.
+/// Waits until the connected broker leads every partition, which is checked with ListOffsets.
 ///
 /// # Errors
-/// The partitions have no leader in time, or the connection ends.
+/// The broker does not become the leader in time, or the connection ends.
 pub fn wait_served(connection: &mut Connection, topic: &str, partitions: i32) -> Result<()> {
     let since = Stopwatch::start();
     loop {
-        // Fail at once on a connection error; retry only while a partition has no leader.
+        // Fail at once on a connection error; retry only while a partition returns an error code.
         let ends = end_offsets(connection, topic, partitions)?;
         if ends.iter().all(Option::is_some) {
             return Ok(());
@@ -222,16 +222,16 @@ pub fn delete(connection: &mut Connection, topic: &str) -> Result<()> {
 /// Returns a new producer id and epoch.
 ///
 /// # Errors
-/// The broker rejects the request.
+/// The broker still rejects the request at the time limit.
 pub fn producer_id(connection: &mut Connection) -> Result<(i64, i16)> {
     let since = Stopwatch::start();
     loop {
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         let response = connection.call(4, &request)?;
-        // Retry on any error code: a broker that has just started may not have a block of producer ids yet.
         if response.error_code == 0 {
             return Ok((response.producer_id.0, response.producer_epoch));
         }
+        // Retry on any error code: a broker that has just started may not have a block of producer ids yet.
         ensure!(since.left_of(TIMEOUT).is_some(), "InitProducerId returned error {}", response.error_code);
         crate::pause::short();
     }

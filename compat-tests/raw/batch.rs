@@ -67,10 +67,10 @@ pub fn batch_with_payload(
 
 /// Recomputes the CRC of a batch.
 pub fn update_crc(batch: &mut [u8]) {
-    if let Some((head, checked)) = batch.split_at_mut_checked(21)
-        && let Some(at) = head.get_mut(17..21)
+    if let Some((head, crc_input)) = batch.split_at_mut_checked(21)
+        && let Some(crc_field) = head.get_mut(17..21)
     {
-        at.copy_from_slice(&crc32c::crc32c(checked).to_be_bytes());
+        crc_field.copy_from_slice(&crc32c::crc32c(crc_input).to_be_bytes());
     }
 }
 
@@ -88,23 +88,23 @@ pub fn split_batches(mut bytes: &[u8]) -> impl Iterator<Item = RawBatch<'_>> {
         let base = i64::from_be_bytes(*bytes.first_chunk()?);
         let length = i32::from_be_bytes(*bytes.get(8..)?.first_chunk()?);
         let (whole, rest) = bytes.split_at_checked(usize::try_from(length).ok()? + 12)?;
-        let last = i32::from_be_bytes(*whole.get(23..)?.first_chunk()?);
+        let last_offset_delta = i32::from_be_bytes(*whole.get(23..)?.first_chunk()?);
         bytes = rest;
-        Some(RawBatch { base, offsets: i64::from(last) + 1, bytes: whole })
+        Some(RawBatch { base, offsets: i64::from(last_offset_delta) + 1, bytes: whole })
     })
 }
 
 /// Decodes uncompressed batches into the offset and value of each record. Verifies each CRC.
 ///
 /// # Errors
-/// A batch is malformed, compressed, or has a wrong CRC.
+/// A batch is malformed, has a wrong CRC, or has nonzero attributes (for example, it is compressed or transactional).
 pub fn records(bytes: &[u8]) -> Result<Vec<(i64, Vec<u8>)>> {
     let mut records = Vec::new();
     for batch in split_batches(bytes) {
-        let stored = u32::from_be_bytes(*batch.bytes.get(17..).and_then(<[u8]>::first_chunk).context("no CRC")?);
-        let checked = batch.bytes.get(21..).context("no attributes")?;
-        ensure!(stored == crc32c::crc32c(checked), "the batch at offset {} has a wrong CRC", batch.base);
-        ensure!(checked.first_chunk() == Some(&[0, 0]), "the batch at offset {} has nonzero attributes", batch.base);
+        let stored_crc = u32::from_be_bytes(*batch.bytes.get(17..).and_then(<[u8]>::first_chunk).context("no CRC")?);
+        let crc_input = batch.bytes.get(21..).context("no attributes")?;
+        ensure!(stored_crc == crc32c::crc32c(crc_input), "the batch at offset {} has a wrong CRC", batch.base);
+        ensure!(crc_input.first_chunk() == Some(&[0, 0]), "the batch at offset {} has nonzero attributes", batch.base);
         let count = i32::from_be_bytes(*batch.bytes.get(57..).and_then(<[u8]>::first_chunk).context("no count")?);
         let mut rest = batch.bytes.get(HEADER..).context("no records")?;
         for _ in 0..count {
@@ -113,12 +113,12 @@ pub fn records(bytes: &[u8]) -> Result<Vec<(i64, Vec<u8>)>> {
             rest = after;
             record = record.get(1..).context("an empty record")?;
             varint(&mut record)?;
-            let delta = varint(&mut record)?;
-            let key = varint(&mut record)?;
-            record = record.get(usize::try_from(key.max(0))?..).context("a key is longer than its record")?;
+            let offset_delta = varint(&mut record)?;
+            let key_length = varint(&mut record)?;
+            record = record.get(usize::try_from(key_length.max(0))?..).context("a key is longer than its record")?;
             let length = usize::try_from(varint(&mut record)?)?;
             let value = record.get(..length).context("a value is longer than its record")?;
-            records.push((batch.base + delta, value.to_vec()));
+            records.push((batch.base + offset_delta, value.to_vec()));
         }
         ensure!(rest.is_empty(), "the batch at offset {} has bytes after its records", batch.base);
     }

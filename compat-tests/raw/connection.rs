@@ -23,7 +23,7 @@ pub struct Connection {
     next: i32,
 }
 
-/// Encodes a request frame in this version.
+/// Encodes a request frame at the given API version.
 ///
 /// # Errors
 /// The request has a field that this version does not have.

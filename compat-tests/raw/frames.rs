@@ -11,7 +11,9 @@ use super::connection::frame;
 
 /// Position of the correlation id in a request frame.
 pub const CORRELATION_AT: usize = 8;
+/// The API version of Produce frames.
 pub const PRODUCE: i16 = 9;
+/// The API version of Fetch frames.
 pub const FETCH: i16 = 12;
 
 /// Encodes a Produce frame with one batch for each partition.
@@ -20,6 +22,7 @@ pub const FETCH: i16 = 12;
 /// The frame would be too long.
 pub fn produce(topic: &str, acks: i16, batches: &[(i32, &[u8])]) -> Result<Vec<u8>> {
     let mut out = vec![0; 4];
+    // The request header: API key 0, version 9, correlation id 0, and a client id of 5 bytes.
     out.extend([0, 0, 0, 9, 0, 0, 0, 0, 0, 5]);
     out.extend(b"judge");
     out.extend([0, 0]);

@@ -16,7 +16,7 @@ use crate::kit::{Stopwatch, stopwatch};
 pub const QUOTA: u32 = 1_000_000;
 /// Record bytes per request. Small relative to the quota, so that a single request barely affects the measured rate.
 pub const BATCH: usize = 20_000;
-/// Position of the client id in a frame. It is overwritten in place, so client ids must be five bytes long.
+/// Position of the client id in a frame. The id is overwritten in place, so client ids must be five bytes long.
 pub const CLIENT_ID: Range<usize> = 14..19;
 
 /// Sets a client's produce and fetch quotas to [`QUOTA`].
@@ -45,7 +45,8 @@ pub fn produce(
     (topic, partition): (&str, i32),
     continues: impl Fn(usize) -> bool,
 ) -> Result<(usize, Duration)> {
-    // One record with a value of `BATCH` bytes: length, attributes, timestamp, offset, no key, the value, no headers.
+    // Encode one record: attributes, timestamp delta, offset delta, a null key, a value of `BATCH` bytes, no headers.
+    // `payload` is this record prefixed with its length.
     let mut record = vec![0, 0, 0, 1];
     put_varint(&mut record, BATCH as i64);
     record.resize(record.len() + BATCH, 7);

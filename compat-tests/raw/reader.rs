@@ -25,14 +25,17 @@ pub fn fetch_all(
         if next >= high_watermark {
             return Ok(fetched);
         }
-        let whole = split_batches(&bytes).map(|batch| batch.bytes.len()).sum();
-        let batches = record::read(bytes.get(..whole).unwrap_or_default())?;
+        let complete_len = split_batches(&bytes).map(|batch| batch.bytes.len()).sum();
+        let batches = record::read(bytes.get(..complete_len).unwrap_or_default())?;
         for batch in batches {
             let end = batch.base + i64::from(batch.last_delta) + 1;
             ensure!(end > next, "{topic}-{partition}: the batch at {} ends before fetch offset {next}", batch.base);
             next = end;
             fetched.push(batch);
         }
-        ensure!(whole > 0, "{topic}-{partition} has no records at {next}, but its high watermark is {high_watermark}");
+        ensure!(
+            complete_len > 0,
+            "{topic}-{partition} has no records at {next}, but its high watermark is {high_watermark}"
+        );
     }
 }

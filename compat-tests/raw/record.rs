@@ -1,4 +1,4 @@
-//! Record batches with keys, tombstones, headers and every codec, encoded and decoded without Ottla's code.
+//! Encodes and decodes record batches without Ottla's code. Supports keys, tombstones and every compression codec.
 
 use std::io::{Read, Write};
 
@@ -53,11 +53,11 @@ pub struct BatchOptions {
 /// # Errors
 /// There is no record, or a codec fails.
 pub fn encode_batch(records: &[NewRecord], options: BatchOptions) -> Result<Vec<u8>> {
-    let base = records.first().context("a batch needs at least one record")?.timestamp;
-    let (mut payload, mut count, mut newest) = (Vec::new(), 0i32, base);
+    let base_timestamp = records.first().context("a batch needs at least one record")?.timestamp;
+    let (mut payload, mut count, mut max_timestamp) = (Vec::new(), 0i32, base_timestamp);
     for new in records {
         let mut record = vec![0];
-        put_varint(&mut record, new.timestamp - base);
+        put_varint(&mut record, new.timestamp - base_timestamp);
         put_varint(&mut record, i64::from(count));
         for field in [Some(&new.key), new.value.as_ref()] {
             put_varint(&mut record, field.map_or(Ok(-1), |bytes| i64::try_from(bytes.len()))?);
@@ -67,13 +67,13 @@ pub fn encode_batch(records: &[NewRecord], options: BatchOptions) -> Result<Vec<
         put_varint(&mut payload, i64::try_from(record.len())?);
         payload.extend_from_slice(&record);
         count += 1;
-        newest = newest.max(new.timestamp);
+        max_timestamp = max_timestamp.max(new.timestamp);
     }
     let attributes = options.codec.number() | if options.is_transactional { 0x10 } else { 0 };
     let mut batch =
-        batch_with_payload(attributes, &compressed(options.codec, payload)?, count, options.producer, base)?;
-    if let Some(at) = batch.get_mut(35..43) {
-        at.copy_from_slice(&newest.to_be_bytes());
+        batch_with_payload(attributes, &compressed(options.codec, payload)?, count, options.producer, base_timestamp)?;
+    if let Some(header_field) = batch.get_mut(35..43) {
+        header_field.copy_from_slice(&max_timestamp.to_be_bytes());
     }
     update_crc(&mut batch);
     Ok(batch)
@@ -117,12 +117,12 @@ impl StoredBatch {
 /// A batch is malformed or incomplete.
 pub fn read(bytes: &[u8]) -> Result<Vec<StoredBatch>> {
     let mut batches = Vec::new();
-    let mut read = 0;
-    for whole in split_batches(bytes) {
-        read += whole.bytes.len();
-        batches.push(read_one(whole.bytes).with_context(|| format!("the batch at offset {}", whole.base))?);
+    let mut bytes_read = 0;
+    for batch in split_batches(bytes) {
+        bytes_read += batch.bytes.len();
+        batches.push(read_one(batch.bytes).with_context(|| format!("the batch at offset {}", batch.base))?);
     }
-    ensure!(read == bytes.len(), "the last {} bytes are an incomplete batch", bytes.len() - read);
+    ensure!(bytes_read == bytes.len(), "the last {} bytes are an incomplete batch", bytes.len() - bytes_read);
     Ok(batches)
 }
 
@@ -234,15 +234,15 @@ mod tests {
             let bytes =
                 encode_batch(&new_records, BatchOptions { codec, producer: Some(producer), is_transactional: true })
                     .unwrap();
-            let read = read(&bytes).unwrap().pop().unwrap();
-            assert_eq!((read.last_delta, read.max_timestamp, read.base_timestamp), (49, 1000, 1000), "{codec:?}");
-            assert_eq!((read.producer, read.attributes), (producer, codec.number() | 0x10), "{codec:?}");
-            let again: Vec<NewRecord> = read
+            let batch = read(&bytes).unwrap().pop().unwrap();
+            assert_eq!((batch.last_delta, batch.max_timestamp, batch.base_timestamp), (49, 1000, 1000), "{codec:?}");
+            assert_eq!((batch.producer, batch.attributes), (producer, codec.number() | 0x10), "{codec:?}");
+            let decoded: Vec<NewRecord> = batch
                 .records
                 .into_iter()
                 .map(|it| NewRecord { timestamp: it.timestamp, key: it.key.unwrap(), value: it.value })
                 .collect();
-            assert_eq!(again, new_records, "{codec:?}");
+            assert_eq!(decoded, new_records, "{codec:?}");
         }
     }
 }

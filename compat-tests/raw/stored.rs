@@ -28,9 +28,9 @@ fn fetch_partition(connection: &mut Connection, topic: &str, partition: i32, end
         let before = next;
         for (_, _, bytes) in frames::decode_fetch(response)? {
             // `split_batches` skips an incomplete last batch, which the next fetch returns in full.
-            for whole in split_batches(&bytes) {
-                batches.extend(record::read(whole.bytes)?);
-                next = whole.base + whole.offsets;
+            for batch in split_batches(&bytes) {
+                batches.extend(record::read(batch.bytes)?);
+                next = batch.base + batch.offsets;
             }
         }
         ensure!(next > before, "the fetch at offset {before} returned no records, but the log ends at {end}");

@@ -19,6 +19,7 @@ use super::record::{BatchOptions, NewRecord, encode_batch};
 use super::{Connection, Producer, admin};
 use crate::kit::Stopwatch;
 
+/// How long a request is retried.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 /// Transaction timeout, long enough that no transaction expires during a check.
 const TIMEOUT_MS: i32 = 900_000;
@@ -38,9 +39,10 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// Before KIP-890: the producer epoch stays the same across transactions.
+    /// Transaction version 1 (before KIP-890): the producer epoch stays the same across transactions.
     pub const ONE: Self = Self { init: 4, produce: 11, commit_offsets: 3, end: 3, adds: true };
-    /// KIP-890: each transaction has an epoch of its own. Uses Produce v12, because v13 needs topic ids.
+    /// Transaction version 2 (KIP-890): each transaction has an epoch of its own. Uses Produce v12, because v13 needs
+    /// topic ids.
     pub const TWO: Self = Self { init: 5, produce: 12, commit_offsets: 5, end: 5, adds: false };
 }
 
@@ -115,7 +117,7 @@ impl Transactional {
             .with_group_id(admin::group(group))
     }
 
-    /// Builds a request that commits a group's offset for partition 0. The group must be empty.
+    /// Builds a request that commits a group's offset for partition 0. The group must have no members.
     pub fn commit_offset(&self, group: &str, topic: &str, offset: i64) -> TxnOffsetCommitRequest {
         let partition = TxnOffsetCommitRequestPartition::default()
             .with_committed_offset(offset)
@@ -217,7 +219,7 @@ impl TransactionalProducer {
         Ok(offset)
     }
 
-    /// Commits a group's offset for partition 0 as part of the transaction. The group must be empty.
+    /// Commits a group's offset for partition 0 as part of the transaction. The group must have no members.
     ///
     /// # Errors
     /// The broker rejects a request.

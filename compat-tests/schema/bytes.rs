@@ -111,10 +111,10 @@ fn put(out: &mut Vec<u8>, kind: &FieldType, value: &Value, nullable: bool, at: A
             put_length(out, Some(values.len()), at.flexible, 4);
             values.iter().try_for_each(|value| put(out, inner, value, false, at))?;
         }
-        (FieldType::Array(inner), Value::Repeated(one, count)) => {
+        (FieldType::Array(inner), Value::Repeated(element, count)) => {
             put_length(out, Some(*count), at.flexible, 4);
             let mut template = Vec::new();
-            put(&mut template, inner, one, false, at)?;
+            put(&mut template, inner, element, false, at)?;
             let copies = Copies::new(&template);
             (0..*count).for_each(|number| copies.put(out, number));
         }
@@ -143,9 +143,9 @@ fn put_unsigned(out: &mut Vec<u8>, number: usize) {
 }
 
 fn get_fields(input: &mut &[u8], fields: &[Field], at: At) -> Result<Value> {
-    let here = || fields.iter().filter(|field| field.versions.has(at.version));
+    let fields_in_version = || fields.iter().filter(|field| field.versions.has(at.version));
     let mut values = Vec::new();
-    for field in here() {
+    for field in fields_in_version() {
         let value = match is_tagged(field, at) {
             true => Value::default_of(field, at.version),
             false => get(input, &field.kind, field.nullable.has(at.version), at)
@@ -157,7 +157,7 @@ fn get_fields(input: &mut &[u8], fields: &[Field], at: At) -> Result<Value> {
         for _ in 0..unsigned(input)? {
             let (tag, size) = (unsigned(input)?, unsigned(input)?);
             let mut content = take(input, size)?;
-            let field = here().find(|it| is_tagged(it, at) && it.tag.map(|it| it as usize) == Some(tag));
+            let field = fields_in_version().find(|it| is_tagged(it, at) && it.tag.map(|it| it as usize) == Some(tag));
             let field = field.with_context(|| format!("the tag {tag} is unknown"))?;
             let value = get(&mut content, &field.kind, field.nullable.has(at.version), at)
                 .with_context(|| format!("in {}", field.name))?;
@@ -174,8 +174,10 @@ fn get(input: &mut &[u8], kind: &FieldType, nullable: bool, at: At) -> Result<Va
         FieldType::Bool => Value::Bool(take(input, 1)? != [0]),
         FieldType::Int(len, signed) => {
             let bytes = take(input, *len)?;
-            let below = *signed && bytes.first().is_some_and(|byte| *byte >= 0x80);
-            Value::Int(bytes.iter().fold(if below { -1 } else { 0 }, |number, byte| number << 8 | i64::from(*byte)))
+            let is_negative = *signed && bytes.first().is_some_and(|byte| *byte >= 0x80);
+            Value::Int(
+                bytes.iter().fold(if is_negative { -1 } else { 0 }, |number, byte| number << 8 | i64::from(*byte)),
+            )
         }
         FieldType::Float => Value::Float(f64::from_be_bytes(take(input, 8)?.try_into()?)),
         FieldType::Uuid => Value::Uuid(Uuid::from_slice(take(input, 16)?)?),

@@ -22,23 +22,23 @@ pub fn schemas(path: &Path) -> Result<Vec<(String, String)>> {
         if jar.get(at..at + 4) != Some(ENTRY) {
             bail!("the central directory of {} is invalid", path.display());
         }
-        let [name, extra, comment] = [28, 30, 32].map(|field| number(&jar, at + field, 2));
-        let (name, extra, comment) = (name?, extra?, comment?);
-        let text = jar.get(at + 46..at + 46 + name).context("a file name in the jar is truncated")?;
-        let text = String::from_utf8_lossy(text).into_owned();
-        if text.starts_with("common/") && text.ends_with(".json") {
-            schemas.push((text, file(&jar, at)?));
+        let [name_len, extra_len, comment_len] = [28, 30, 32].map(|field| number(&jar, at + field, 2));
+        let (name_len, extra_len, comment_len) = (name_len?, extra_len?, comment_len?);
+        let name = jar.get(at + 46..at + 46 + name_len).context("a file name in the jar is truncated")?;
+        let name = String::from_utf8_lossy(name).into_owned();
+        if name.starts_with("common/") && name.ends_with(".json") {
+            schemas.push((name, file(&jar, at)?));
         }
-        at += 46 + name + extra + comment;
+        at += 46 + name_len + extra_len + comment_len;
     }
     Ok(schemas)
 }
 
 fn file(jar: &[u8], entry: usize) -> Result<String> {
-    let (method, compressed, local) =
+    let (method, compressed_len, local_header) =
         (number(jar, entry + 10, 2)?, number(jar, entry + 20, 4)?, number(jar, entry + 42, 4)?);
-    let from = local + 30 + number(jar, local + 26, 2)? + number(jar, local + 28, 2)?;
-    let bytes = jar.get(from..from + compressed).context("a file in the jar is truncated")?;
+    let from = local_header + 30 + number(jar, local_header + 26, 2)? + number(jar, local_header + 28, 2)?;
+    let bytes = jar.get(from..from + compressed_len).context("a file in the jar is truncated")?;
     let mut text = String::new();
     match method {
         0 => text.push_str(std::str::from_utf8(bytes)?),

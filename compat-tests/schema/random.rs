@@ -15,8 +15,8 @@ pub fn random(schema: &Schema, version: i16, rng: &mut Rng) -> Value {
 }
 
 fn group(fields: &[Field], version: i16, rng: &mut Rng, depth: usize) -> Value {
-    let here = fields.iter().filter(|field| field.versions.has(version));
-    Value::Struct(here.map(|field| (field.name.clone(), value(field, version, rng, depth))).collect())
+    let present = fields.iter().filter(|field| field.versions.has(version));
+    Value::Struct(present.map(|field| (field.name.clone(), value(field, version, rng, depth))).collect())
 }
 
 fn value(field: &Field, version: i16, rng: &mut Rng, depth: usize) -> Value {
@@ -51,8 +51,8 @@ fn one(kind: &FieldType, version: i16, rng: &mut Rng, depth: usize) -> Value {
             Value::Bytes(rng.bytes(length))
         }
         FieldType::Array(inner) => {
-            let most = if depth < DEEPEST { 4 } else { 1 };
-            Value::Array((0..rng.below(most)).map(|_| one(inner, version, rng, depth + 1)).collect())
+            let exclusive_max = if depth < DEEPEST { 4 } else { 1 };
+            Value::Array((0..rng.below(exclusive_max)).map(|_| one(inner, version, rng, depth + 1)).collect())
         }
         FieldType::Struct(_, fields) => group(fields, version, rng, depth + 1),
     }

@@ -30,6 +30,7 @@ impl Versions {
 #[derive(Clone, Debug)]
 pub struct Schema {
     pub name: String,
+    /// The `apiKey`, if the schema has one.
     pub key: Option<i16>,
     /// `request`, `response`, `metadata`, `coordinator-key`, ...
     pub role: String,
@@ -87,7 +88,7 @@ impl Schemas {
         schemas.as_ref().map_err(|error| anyhow!("{error}"))
     }
 
-    /// Reads the schemas in the jars of this folder.
+    /// Reads the schemas from the jars in `libs`.
     ///
     /// # Errors
     /// A jar or a schema is malformed.
@@ -97,8 +98,8 @@ impl Schemas {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             // Skip the Kafka Streams jars: they define a message that no broker reads.
-            let speaks = name.starts_with("kafka-") && !name.starts_with("kafka-streams");
-            if !(speaks && name.ends_with(".jar")) {
+            let is_relevant = name.starts_with("kafka-") && !name.starts_with("kafka-streams");
+            if !(is_relevant && name.ends_with(".jar")) {
                 continue;
             }
             for (file, text) in jar::schemas(&path).with_context(|| name.clone())? {
@@ -148,15 +149,15 @@ fn schema(text: &str) -> Result<Schema> {
 fn without_comments(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     let (mut quoted, mut commented) = (false, false);
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
-        match letter {
+    let mut chars = text.chars().peekable();
+    while let Some(character) = chars.next() {
+        match character {
             '\n' => commented = false,
             '"' if !commented => quoted = !quoted,
-            '/' if !quoted && letters.peek() == Some(&'/') => commented = true,
+            '/' if !quoted && chars.peek() == Some(&'/') => commented = true,
             _ => {}
         }
-        plain.extend(Some(letter).filter(|_| !commented));
+        plain.extend(Some(character).filter(|_| !commented));
     }
     plain
 }

@@ -102,6 +102,7 @@ pub fn plain(name: &str) -> String {
 /// Encodes copies of a template, with the copy's number in place of each placeholder.
 pub struct Copies<'a> {
     template: &'a [u8],
+    /// The position of each placeholder in the template, and whether it is an int32.
     marks: Vec<(usize, bool)>,
 }
 

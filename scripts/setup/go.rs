@@ -24,8 +24,8 @@ const REQUIRING_MODULE: &str = "compat-tests/compat/suites/kgo";
 /// If files cannot be written, or the checksum of the download is wrong.
 pub fn toolchain() -> Result<bool> {
     let (home, stamp) = (paths::tools()?.join("go"), paths::tools()?.join(format!("go-{VERSION}")));
-    let ours = home.join("bin/go");
-    if stamp.exists() && shell::is_executable(&ours) {
+    let cached_go = home.join("bin/go");
+    if stamp.exists() && shell::is_executable(&cached_go) {
         return Ok(true);
     }
     if shell::is_installed("go") && is_installed_go_usable() {
@@ -53,8 +53,8 @@ pub fn toolchain() -> Result<bool> {
     // Module archives do not preserve file modes, so make the programs executable.
     let mut chmod = shell::program("chmod", &["-R", "a+x"])?;
     chmod.arg(root.join("bin")).arg(root.join("pkg/tool"));
-    let made = shell::succeeds(unzip)? && shell::succeeds(chmod)?;
-    if made {
+    let is_unpacked = shell::succeeds(unzip)? && shell::succeeds(chmod)?;
+    if is_unpacked {
         if home.exists() {
             std::fs::remove_dir_all(&home)?;
         }
@@ -62,7 +62,7 @@ pub fn toolchain() -> Result<bool> {
         std::fs::write(&stamp, "")?;
     }
     std::fs::remove_dir_all(&unpacking)?;
-    Ok(made)
+    Ok(is_unpacked)
 }
 
 /// Returns whether the `go` in PATH either is new enough or can download a newer toolchain by itself.

@@ -143,6 +143,7 @@ pub const PURE: &[&str] = &[
     "transactions",
 ];
 
+/// External crates with side effects: I/O, clocks or randomness.
 const EFFECTS: &[&str] =
     &["async-std", "getrandom", "mio", "openraft", "rand", "rustix", "smol", "socket2", "time", "tokio"];
 
@@ -155,7 +156,7 @@ pub fn violations() -> Result<Vec<String>> {
     let mut violations = Vec::new();
     for (name, dependencies) in &graph.ours {
         let Some((_, allowed)) = ALLOWED.iter().find(|(crate_name, _)| crate_name == name) else {
-            violations.push(format!("`{name}` is not in the table of scripts/tidy/dependencies.rs"));
+            violations.push(format!("`{name}` is missing from `ALLOWED` in scripts/tidy/dependencies.rs"));
             continue;
         };
         for dependency in dependencies.iter().filter(|it| graph.ours.contains_key(*it)) {
@@ -195,11 +196,11 @@ impl Graph {
             let name = (*names.get(id)?).to_owned();
             let mut all = BTreeSet::new();
             for dependency in node["deps"].as_array()? {
-                let on = (*names.get(dependency["pkg"].as_str()?)?).to_owned();
+                let dependency_name = (*names.get(dependency["pkg"].as_str()?)?).to_owned();
                 if dependency["dep_kinds"].as_array()?.iter().any(|kind| kind["kind"].is_null()) {
-                    runtime.entry(name.clone()).or_default().insert(on.clone());
+                    runtime.entry(name.clone()).or_default().insert(dependency_name.clone());
                 }
-                all.insert(on);
+                all.insert(dependency_name);
             }
             if members.contains(id) {
                 ours.insert(name, all);
@@ -210,17 +211,17 @@ impl Graph {
 
     fn effects_under(&self, name: &str) -> Vec<String> {
         let mut seen = BTreeMap::from([(name, name)]);
-        let mut open = vec![name];
+        let mut to_visit = vec![name];
         let mut violations = Vec::new();
-        while let Some(at) = open.pop() {
-            for next in self.runtime.get(at).into_iter().flatten() {
+        while let Some(current) = to_visit.pop() {
+            for next in self.runtime.get(current).into_iter().flatten() {
                 if seen.contains_key(next.as_str()) {
                     continue;
                 }
-                seen.insert(next, at);
-                open.push(next);
+                seen.insert(next, current);
+                to_visit.push(next);
                 if EFFECTS.contains(&next.as_str()) {
-                    violations.push(format!("`{name}` is pure and must not depend on `{next}` (through `{at}`)"));
+                    violations.push(format!("`{name}` is pure and must not depend on `{next}` (through `{current}`)"));
                 }
             }
         }

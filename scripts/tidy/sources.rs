@@ -8,7 +8,7 @@ use crate::{paths, shell};
 /// The maximum number of lines in a Rust file.
 const LONGEST: usize = 700;
 
-/// Markers of unfinished work and machine-specific paths. Each is split in two, so that the check does not find it in
+/// Machine-specific paths and markers of unfinished work. Each is split in two, so that the check does not find it in
 /// this file.
 const STRAY: &[&str] = &[
     concat!("TO", "DO"),
@@ -36,8 +36,8 @@ const EFFECTS: &[&str] = &[
     "thread_rng",
 ];
 
-/// Parts of tokio and of the standard library that only the `host` crate may use. Each node has its own clocks and
-/// random number generator. These APIs bypass them, or start tasks and threads that do not inherit them.
+/// Parts of tokio and of the standard library that only the `host` crate may use. `host` gives each node its own clocks
+/// and random number generator. These APIs bypass them, or start tasks and threads that do not inherit them.
 const HOST_ONLY: &[&str] = &[
     "tokio::runtime",
     "tokio::spawn",
@@ -77,8 +77,8 @@ pub fn tasks_outside_of_host() -> Result<Vec<String>> {
 }
 
 /// Returns every `select!` that does not start with `biased;`, except in tests. Without it tokio polls the branches in
-/// random order, so simulations would not be reproducible. If a branch may always be ready, put it last, or it starves
-/// the other branches.
+/// random order, so simulations would not be reproducible. If a branch can be ready on every poll, put it last, or it
+/// starves the other branches.
 pub fn unordered_selects() -> Result<Vec<String>> {
     let mut found = Vec::new();
     for (path, text) in files(|path| shipped_crate(path).is_some())? {

@@ -55,7 +55,7 @@ impl AlterLogDirsManager {
 
     fn begin(&self, node: &Arc<Node>, partition: &Arc<Partition>, future: Arc<FutureReplica>) {
         partition.begin_move(future.clone());
-        let (weak, moved, copy) = (Arc::downgrade(node), partition.clone(), future.clone());
+        let (weak_node, moving_partition, future_replica) = (Arc::downgrade(node), partition.clone(), future.clone());
         let task = AlterLogDirsTask {
             node: Arc::downgrade(node),
             partition: partition.clone(),
@@ -68,11 +68,11 @@ impl AlterLogDirsManager {
         tasks.retain(|task| !task.is_finished());
         let task = host::task::catch_future_panic(task.run(self.permits.clone()));
         tasks.push(host::task::spawn(async move {
-            if let (Err(panic), Some(node)) = (task.await, weak.upgrade())
-                && moved.is_moving_to(&copy)
+            if let (Err(panic), Some(node)) = (task.await, weak_node.upgrade())
+                && moving_partition.is_moving_to(&future_replica)
             {
-                error!(partition = %moved.id, panic, "the replica cannot be moved to another log directory");
-                node.cancel_move(&moved);
+                error!(partition = %moving_partition.id, panic, "failed to move the replica to another log directory");
+                node.cancel_move(&moving_partition);
             }
         }));
     }
@@ -91,8 +91,8 @@ impl AlterLogDirsManager {
 
 impl Node {
     /// Starts to move the replica of a partition to the log directory with this path
-    /// (`ReplicaManager.alterReplicaLogDirs`). If there is no replica yet, it will be created there. Blocks on the
-    /// disk.
+    /// (`ReplicaManager.alterReplicaLogDirs`). If there is no replica yet, returns an error but remembers to create
+    /// the replica in that directory. Blocks on the disk.
     ///
     /// # Errors
     /// As in Apache Kafka: INVALID_TOPIC_EXCEPTION, LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, INVALID_REPLICA_ASSIGNMENT
@@ -114,8 +114,8 @@ impl Node {
             Err(ErrorCode::KafkaStorageError) => return Err(ErrorCode::KafkaStorageError),
             Err(error) => {
                 self.logs.set_preferred_dir(at, dir);
-                let is_known = error == ErrorCode::NotLeaderOrFollower;
-                return Err(if is_known { ErrorCode::ReplicaNotAvailable } else { error });
+                let partition_exists = error == ErrorCode::NotLeaderOrFollower;
+                return Err(if partition_exists { ErrorCode::ReplicaNotAvailable } else { error });
             }
         };
         match partition.future() {
@@ -128,7 +128,7 @@ impl Node {
         }
         let config = partition.log().config();
         let log = self.logs.create_future_log(at, partition.topic_id, dir, &config).map_err(|error| {
-            warn!(partition = %at, to = path, %error, "the replica cannot be moved to another log directory");
+            warn!(partition = %at, to = path, %error, "failed to move the replica to another log directory");
             error.code()
         })?;
         let Some(node) = self.me() else { return Err(ErrorCode::KafkaStorageError) };
@@ -166,8 +166,8 @@ impl Node {
     }
 
     /// Queues a directory assignment for the controller if the metadata does not show the expected log directory
-    /// (KIP-858). That is normally the replica's current directory, or the target directory if a move is about to
-    /// complete.
+    /// (KIP-858). The expected directory is normally the replica's current one, or the target of a move that is about
+    /// to complete.
     pub fn report_directory_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
         let directory = match partition.log().is_corrupt() && registered.replicas.len() > 1 {
@@ -217,22 +217,22 @@ impl AlterLogDirsTask {
     async fn run(mut self, permits: Arc<Semaphore>) {
         self.partition.log_dir_move.park(&self.wakeup);
         let mut permit = None;
-        let (mut has_caught_up, mut is_parked) = (false, false);
+        let (mut has_caught_up, mut is_watching_metadata) = (false, false);
         while let Some(node) = self.node.upgrade() {
             if *self.stop.borrow() || !self.is_current(&node) {
                 return;
             }
-            if !is_parked {
+            if !is_watching_metadata {
                 node.alter_log_dirs.metadata_watchers.park(&self.wakeup);
-                is_parked = true;
+                is_watching_metadata = true;
             }
             let next = if !has_caught_up && permit.is_none() {
                 drop(node);
                 permit = self.acquire_permit(&permits).await;
                 NextStep::Continue
-            } else if let Some(free) = node.throttles.alter_log_dirs.free_at() {
+            } else if let Some(throttled_until) = node.throttles.alter_log_dirs.free_at() {
                 // The copy is throttled. Cap the sleep, so that a raised rate limit is noticed soon.
-                let ms = free.min(node.backoff().at_most()).ms_since(host::clock::uptime());
+                let ms = throttled_until.min(node.backoff().at_most()).ms_since(host::clock::uptime());
                 drop(node);
                 self.sleep(Duration::from_millis(ms.max(1).unsigned_abs())).await;
                 NextStep::Continue
@@ -368,7 +368,7 @@ impl AlterLogDirsTask {
             Some(Err(ReplaceLogError::Copy(error))) => self.failed(node, &error),
             Some(Err(ReplaceLogError::Future(error))) => self.failed(node, &CopyError::Future(error)),
             Some(Err(ReplaceLogError::Replace(error))) => {
-                error!(partition = %self.partition.id, %error, "the replica cannot be moved to another log directory");
+                error!(partition = %self.partition.id, %error, "failed to move the replica to another log directory");
                 if let ReplaceError::Storage(_) = error {
                     node.lifecycle.wake();
                 }
@@ -391,7 +391,7 @@ impl AlterLogDirsTask {
             CopyError::Future(cause) => node.logs.future_log_failed(&partition.id, cause),
         }
         if !*self.stop.borrow() && self.is_current(node) {
-            error!(partition = %partition.id, %error, "the replica cannot be moved to another log directory");
+            error!(partition = %partition.id, %error, "failed to move the replica to another log directory");
             node.lifecycle.wake();
             node.cancel_move(partition);
         }
@@ -409,7 +409,7 @@ impl AlterLogDirsTask {
         match host::task::blocking(move || work(&replicas)).await {
             Ok(done) => Some(done),
             Err(error) => {
-                error!(partition = %self.partition.id, %error, "the replica cannot be moved to another log directory");
+                error!(partition = %self.partition.id, %error, "failed to move the replica to another log directory");
                 if let Some(node) = self.node.upgrade()
                     && error.is_panic()
                     && self.is_current(&node)

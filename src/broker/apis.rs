@@ -32,6 +32,7 @@ pub static WITHOUT_CLIENT_TELEMETRY: LazyLock<Vec<Api>> = LazyLock::new(|| {
     APIS.iter().filter(|api| !is_telemetry(api.key)).copied().collect()
 });
 
+// The documentation of `wire::apis!` explains the `as` and `throttle time` clauses.
 wire::apis!(Node {
     Produce(ProduceRequest) 3..=13;
     Fetch(FetchRequest) 4..=18;

@@ -14,7 +14,7 @@ use wire::Context;
 use crate::node::Node;
 use crate::text::{text, topic_name};
 
-/// The CreateTopics entry for `name`: an internal topic has its own partition count, replication factor and
+/// The CreateTopics entry for `name`. An internal topic has its own partition count, replication factor and
 /// configuration. Other topics get the defaults that are set on this broker, or else the controller's (KIP-1211).
 fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
     let (partitions, replication_factor, configs): (i32, i16, Vec<(&str, String)>) = match name.as_str() {
@@ -41,8 +41,8 @@ fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
         _ => {
             // In CreateTopics, -1 stands for the controller's default.
             let if_set = |key: &str, value: i32| if config.settings().contains_key(key) { value } else { -1 };
-            let replicas = if_set("default.replication.factor", config.topics.default_replication_factor);
-            (if_set("num.partitions", config.topics.num_partitions), i16::try_from(replicas).unwrap_or(1), vec![])
+            let factor = if_set("default.replication.factor", config.topics.default_replication_factor);
+            (if_set("num.partitions", config.topics.num_partitions), i16::try_from(factor).unwrap_or(1), vec![])
         }
     };
     let configs = configs
@@ -65,15 +65,15 @@ pub async fn auto_create(node: &Node, names: &[TopicName], client: Option<&Conte
     let topics = names.iter().map(|name| creatable_topic(&node.config(), name)).collect();
     let timeout_ms = node.config().server.request_timeout_ms;
     let request = CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
-    let all = |error: ErrorCode| names.iter().map(|name| (name.clone(), error)).collect();
-    let created = match client {
-        // Boxed to keep the future of other requests small.
+    let fail_all = |error: ErrorCode| names.iter().map(|name| (name.clone(), error)).collect();
+    let response = match client {
+        // Boxed so that this call does not enlarge the future of every Metadata request.
         Some(client) => Box::pin(node.controllers.call_for(client, request)).await,
         None => node.controllers.call(request).await.ok(),
     };
-    let Some(created) = created else { return all(ErrorCode::UnknownTopicOrPartition) };
-    let mut errors: BTreeMap<TopicName, ErrorCode> = all(ErrorCode::UnknownServerError);
-    for topic in created.topics {
+    let Some(response) = response else { return fail_all(ErrorCode::UnknownTopicOrPartition) };
+    let mut errors: BTreeMap<TopicName, ErrorCode> = fail_all(ErrorCode::UnknownServerError);
+    for topic in response.topics {
         let name = TopicName::from(topic.name.as_str());
         match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(errors.remove(&name)),

@@ -28,19 +28,19 @@ impl Settings {
     fn of(config: &NodeConfig) -> Self {
         let logs = &config.logs;
         let threads = u64::try_from(logs.cleaner_threads).unwrap_or(0).max(1);
-        let bytes = |all: i64| u64::try_from(all).unwrap_or(0) / threads;
-        // Replaces a configured NaN with a fallback.
-        let number = |value: f64, otherwise: f64| if value.is_nan() { otherwise } else { value };
+        let per_thread = |all: i64| u64::try_from(all).unwrap_or(0) / threads;
+        // NaN is not equal to itself, so `supervise` would mistake it for a changed setting.
+        let replace_nan = |value: f64, otherwise: f64| if value.is_nan() { otherwise } else { value };
         Self {
             threads: logs.cleaner_threads,
-            bytes_per_second: number(logs.cleaner_io_max_bytes_per_second, f64::MAX),
+            bytes_per_second: replace_nan(logs.cleaner_io_max_bytes_per_second, f64::MAX),
             backoff_ms: u64::try_from(logs.cleaner_backoff_ms).unwrap_or(0),
             each: CleanerConfig {
                 // Cap the offset map at 2 GiB, like Kafka, which keeps it in a Java byte array.
-                map_bytes: bytes(logs.cleaner_dedupe_buffer_size).min(i32::MAX as u64),
-                load_factor: number(logs.cleaner_io_buffer_load_factor, 1.0),
+                map_bytes: per_thread(logs.cleaner_dedupe_buffer_size).min(i32::MAX as u64),
+                load_factor: replace_nan(logs.cleaner_io_buffer_load_factor, 1.0),
                 // Halve the I/O buffer: one half is for reading, the other for writing.
-                buffer_bytes: usize::try_from(bytes(i64::from(logs.cleaner_io_buffer_size)) / 2).unwrap_or(0),
+                buffer_bytes: usize::try_from(per_thread(i64::from(logs.cleaner_io_buffer_size)) / 2).unwrap_or(0),
             },
         }
     }
@@ -81,7 +81,8 @@ async fn supervise(node: Arc<Node>, stop: StopSignal) {
     }
 }
 
-/// Compacts logs one at a time, highest dirty ratio first. Backs off after a failure, or when no compaction is due.
+/// Compacts logs one at a time, highest dirty ratio first, and deletes old segments of compacted logs. Backs off after
+/// a failed compaction, or when no compaction is due.
 async fn work(node: Arc<Node>, settings: Settings, throttler: Arc<Mutex<Throttler>>, stop: StopSignal) {
     while !stop.is_set() {
         let cleaned = clean_one(&node, settings.each, &throttler, &stop).await;
@@ -163,8 +164,8 @@ mod tests {
         assert_eq!(throttler.charge(500_000, start), 1000, "the waits of two tasks should add up");
         assert_eq!(throttler.charge(1000, start.plus_ms(600)), 401);
         assert_eq!(throttler.charge(1000, start.plus_ms(60_000)), 1, "idle time should not earn credit");
-        let mut free = Throttler::new(f64::MAX, start);
-        assert_eq!(free.charge(u64::MAX, start), 0);
+        let mut unlimited = Throttler::new(f64::MAX, start);
+        assert_eq!(unlimited.charge(u64::MAX, start), 0);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Client quotas of this broker (`QuotaFactory`, `ClientQuotaManager`, `ClientRequestQuotaManager`; KIP-219): bytes per
 //! second of producers and consumers, and the time spent on requests.
 //!
-//! While no client has a quota, a request costs one atomic read here.
+//! If no client has a quota, a request costs one atomic read here.
 //!
 //! `request_percentage` is a share of the time of one thread, as in Kafka. Ottla has no request threads, so it measures
 //! the time spent polling a request's futures. This covers decoding, handling and encoding. It excludes sending the
@@ -110,9 +110,9 @@ impl QuotaManagers {
         self.version.load(Acquire)
     }
 
-    /// Returns a function that computes the client's throttle time for a request of `size` bytes; `None` if no client
-    /// has a quota of the relevant type, or the request is exempt. Fetch requests are throttled by
-    /// [`QuotaManagers::record_fetch`] instead.
+    /// Returns a function that computes the client's throttle time. For a produce request, the function first charges
+    /// `size` bytes to the quota. Returns `None` if no client has a quota of the relevant type, or the request is
+    /// exempt. Fetch requests are throttled by [`QuotaManagers::record_fetch`] instead.
     pub fn throttle_time(self: &Arc<Self>, context: &Context, size: usize) -> Option<ThrottleTime> {
         let is_produce = context.key() == ApiKey::Produce;
         if !(self.request.is_enabled() || is_produce && self.produce.is_enabled())
@@ -123,18 +123,18 @@ impl QuotaManagers {
         }
         let (managers, context) = (self.clone(), context.clone());
         Some(Box::new(move |expects_response| {
-            let bytes_time = if is_produce { managers.produce.record(&context, size as f64) } else { Duration::ZERO };
+            let bytes_delay = if is_produce { managers.produce.record(&context, size as f64) } else { Duration::ZERO };
             // acks=0 is exempt from the request quota, as in Kafka: it has no response to carry the throttle time.
-            let request_time = if expects_response { managers.request_throttle(&context) } else { Duration::ZERO };
-            bytes_time.max(request_time)
+            let request_delay = if expects_response { managers.request_throttle(&context) } else { Duration::ZERO };
+            bytes_delay.max(request_delay)
         }))
     }
 
     /// Charges a fetch response to the consumer's quota. If a throttle time is returned, the bytes are not charged and
     /// the caller must not send the records.
     pub fn record_fetch(&self, context: &Context, bytes: usize) -> Option<Duration> {
-        let bytes_time = self.fetch.record(context, bytes as f64);
-        let time = bytes_time.max(self.request_throttle(context));
+        let bytes_delay = self.fetch.record(context, bytes as f64);
+        let time = bytes_delay.max(self.request_throttle(context));
         if time.is_zero() {
             return None;
         }

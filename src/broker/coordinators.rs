@@ -53,10 +53,10 @@ pub struct RuntimeConfig {
 
 /// State shared by all coordinators of a topic.
 pub struct Runtime<M: CoordinatorShard> {
-    /// Returns the state machine for a partition.
+    /// Creates the state machine for a partition.
     make: Box<dyn Fn() -> M + Send + Sync>,
     config: RuntimeConfig,
-    /// Limits concurrent loads to one per CPU: each needs a buffer and a CPU, so more would be no faster.
+    /// Limits concurrent loads to one per CPU. More would need more buffers and be no faster.
     loads: Semaphore,
     /// The services passed to [`CoordinatorShard::run_command`].
     services: Arc<M::Services>,
@@ -83,11 +83,17 @@ impl<M: CoordinatorShard> Coordinators<M> {
     }
 
     /// Starts coordinators for partitions that this broker leads according to `image`, and stops those of other
-    /// partitions. The closure `first` returns a coordinator's initial events, which are processed before any request.
-    /// It is called only after the coordinator has loaded, so that the events are up to date.
-    pub fn on_metadata(&self, node: &Node, image: &Image, first: impl Fn() -> Vec<M::Event> + Clone + Send + 'static) {
+    /// partitions. `initial_events` returns the events that a coordinator processes before any request. It is called
+    /// only after the coordinator has loaded, so that the events are up to date.
+    pub fn on_metadata(
+        &self,
+        node: &Node,
+        image: &Image,
+        initial_events: impl Fn() -> Vec<M::Event> + Clone + Send + 'static,
+    ) {
         let mut led = BTreeMap::new();
         let topic = image.topic(M::TOPIC);
+        // Run no coordinators until this broker has registered.
         if node.epoch() != BrokerEpoch(-1)
             && let Some(topic) = topic
         {
@@ -107,8 +113,9 @@ impl<M: CoordinatorShard> Coordinators<M> {
             serving.led.entry(index).or_insert_with(|| {
                 let epoch = partition.leader_epoch();
                 let coordinator = Coordinator::new(self.runtime.clone(), partition, epoch);
-                let (runtime, running, first) = (self.runtime.clone(), coordinator.clone(), first.clone());
-                let run = move || run(runtime.clone(), running.clone(), first.clone());
+                let (runtime, running, initial_events) =
+                    (self.runtime.clone(), coordinator.clone(), initial_events.clone());
+                let run = move || run(runtime.clone(), running.clone(), initial_events.clone());
                 drop(host::task::spawn(host::task::restart_on_panic("coordinator", run)));
                 coordinator
             });
@@ -161,12 +168,12 @@ impl<M: CoordinatorShard> Coordinators<M> {
 async fn run<M: CoordinatorShard>(
     runtime: Arc<Runtime<M>>,
     coordinator: Arc<Coordinator<M>>,
-    first: impl Fn() -> Vec<M::Event> + Clone + Send + 'static,
+    initial_events: impl Fn() -> Vec<M::Event> + Clone + Send + 'static,
 ) {
     while !coordinator.has_resigned() {
         let permit = runtime.loads.acquire().await;
-        let (loading, first) = (coordinator.clone(), first.clone());
-        let loaded = host::task::blocking(move || loading.load(first)).await.unwrap_or(false);
+        let (loading, initial_events) = (coordinator.clone(), initial_events.clone());
+        let loaded = host::task::blocking(move || loading.load(initial_events)).await.unwrap_or(false);
         drop(permit);
         if loaded {
             coordinator.serve().await;

@@ -47,8 +47,8 @@ impl FetchIsolation {
 /// A parked fetch.
 ///
 /// To read its partitions, first call [`DelayedFetch::begin`], then [`DelayedFetch::record_read`] for each partition,
-/// and finally [`DelayedFetch::set_missing`] if the response is not complete. [`DelayedFetch::wait_for`] repeats the
-/// read whenever there may be enough bytes.
+/// and finally [`DelayedFetch::set_missing`] if fewer than `min_bytes` were read. [`DelayedFetch::wait_for`] repeats
+/// the read whenever there may be enough bytes.
 #[derive(Debug)]
 pub struct DelayedFetch {
     isolation: FetchIsolation,
@@ -95,12 +95,12 @@ impl DelayedFetch {
         fence(Ordering::SeqCst);
     }
 
-    /// Stores the result of reading the partition at index `at`: the read ended at offset `counted`, and `room` more
+    /// Stores the result of reading the partition at index `at`: the read ended at offset `end`, and `room` more
     /// bytes of the partition fit into the response.
-    pub fn record_read(&self, at: usize, counted: Offset, has_records: bool, room: usize) {
+    pub fn record_read(&self, at: usize, end: Offset, has_records: bool, room: usize) {
         if let Some(partition) = self.partitions.get(at) {
             partition.has_records.store(has_records, Ordering::Relaxed);
-            partition.counted.store(counted.0, Ordering::Relaxed);
+            partition.counted.store(end.0, Ordering::Relaxed);
             partition.room.store(u32::try_from(room).unwrap_or(u32::MAX), Ordering::Relaxed);
         }
     }

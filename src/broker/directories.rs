@@ -43,11 +43,11 @@ pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> 
         false => None,
     };
     let dirs = paths(config)?;
-    let metadata = absolute(&config.metadata_log_dir)?;
+    let metadata_dir = absolute(&config.metadata_log_dir)?;
     let options = Format {
         cluster_id: ClusterId(cluster_id.to_owned()),
         node_id: config.node_id,
-        metadata_log_dir: (dirs.first() != Some(&metadata)).then_some(metadata),
+        metadata_log_dir: (dirs.first() != Some(&metadata_dir)).then_some(metadata_dir),
         log_dirs: dirs,
         standalone,
         ignore_formatted,
@@ -61,16 +61,16 @@ pub fn format(config: &NodeConfig, cluster_id: &str, options: FormatOptions) -> 
 pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
     host::task::blocking(move || {
         let dirs = paths(&config)?;
-        let metadata = absolute(&config.metadata_log_dir)?;
-        if dirs.iter().chain([&metadata]).all(|dir| is_fresh(dir)) {
+        let metadata_dir = absolute(&config.metadata_log_dir)?;
+        if dirs.iter().chain([&metadata_dir]).all(|dir| is_fresh(dir)) {
             if !config.is_controller {
-                bail!("{} is not formatted: run `ottla format` with the cluster's id first", metadata.display());
+                bail!("{} is not formatted: run `ottla format` with the cluster's id first", metadata_dir.display());
             }
             if config.voters.iter().any(|voter| voter.id != config.node_id.0) {
                 bail!(
                     "{} is not formatted, and this node is one of several voters: run `ottla format` first. A voter that \
                      lost its directory must not format itself, because it could vote a second time",
-                    metadata.display()
+                    metadata_dir.display()
                 );
             }
             let cluster_id = host::random::uuid().to_string();
@@ -78,7 +78,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
             format(&config, &cluster_id, FormatOptions { standalone, ..Default::default() })?;
         }
         let logs = &config.logs;
-        let all = LogManagerConfig {
+        let settings = LogManagerConfig {
             recovery_threads_per_dir: NonZeroUsize::new(logs.recovery_threads_per_data_dir.max(1) as usize)
                 .unwrap_or(NonZeroUsize::MIN),
             initial_task_delay_ms: logs.initial_task_delay_ms,
@@ -91,7 +91,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
             producer_expiration_check_ms: i64::from(config.transactions.producer_id_expiration_check_interval_ms),
             ..LogManagerConfig::new(config.node_id, dirs)
         };
-        Ok(LogManager::open(all, host::clock::now())?)
+        Ok(LogManager::open(settings, host::clock::now())?)
     })
     .await?
 }
@@ -99,7 +99,7 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
 /// Waits for a directory failure that stops the node, and returns its reason: all log directories have failed, or the
 /// one with the metadata log has failed (`LogManager.handleLogDirFailure`, `ReplicaManager.handleLogDirFailure`).
 pub async fn failed(config: &NodeConfig, logs: &LogManager) -> String {
-    let all = async {
+    let all_failed = async {
         let mut reason = "";
         for dir in logs.dirs() {
             reason = dir.failed().await;
@@ -107,7 +107,7 @@ pub async fn failed(config: &NodeConfig, logs: &LogManager) -> String {
         let dirs: Vec<String> = logs.dirs().map(|dir| dir.path().display().to_string()).collect();
         format!("all log directories have failed ({}): {reason}", dirs.join(", "))
     };
-    let metadata = async {
+    let metadata_failed = async {
         let path = absolute(&config.metadata_log_dir).ok();
         match logs.dirs().find(|dir| Some(dir.path()) == path.as_deref()) {
             Some(dir) => format!("the directory of the metadata log has failed: {}", dir.failed().await),
@@ -117,8 +117,8 @@ pub async fn failed(config: &NodeConfig, logs: &LogManager) -> String {
     };
     tokio::select! {
         biased;
-        reason = all => reason,
-        reason = metadata => reason,
+        reason = all_failed => reason,
+        reason = metadata_failed => reason,
     }
 }
 

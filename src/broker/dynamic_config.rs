@@ -18,10 +18,10 @@ use crate::listeners;
 /// Blocks on the disk if a config provider reads a file.
 pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
     let (cluster, mut own) = dynamic_configs(image, current.node_id);
-    // Resolve config provider variables in the node's own configurations only. Variables are allowed only in sensitive
+    // Resolve config provider variables in the per-broker configurations only. Variables are allowed only in sensitive
     // configurations, which cannot be set cluster-wide.
     for error in config::resolve_dynamic(current, &mut own, &ProcessEnvironment) {
-        warn!(%error, "a dynamic configuration cannot be resolved and is ignored");
+        warn!(%error, "the value of a dynamic configuration cannot be resolved and is ignored");
     }
     match current.with_dynamic(&cluster, &own) {
         Err(error) => {

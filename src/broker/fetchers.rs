@@ -65,11 +65,11 @@ impl Fetchers {
                 continue;
             }
             let fetcher = by_leader.entry(*leader).or_insert_with(|| {
-                let leader =
+                let state =
                     Arc::new(LeaderFetcher { node: *leader, fetcher: Mutex::default(), changed: Notify::new() });
-                let (weak, followed) = (Arc::downgrade(node), leader.clone());
-                let run = move |_| fetcher_task::run(weak.clone(), followed.clone());
-                FetcherTask { leader, worker: Worker::restarted("fetcher", run) }
+                let (weak, task_state) = (Arc::downgrade(node), state.clone());
+                let run = move |_| fetcher_task::run(weak.clone(), task_state.clone());
+                FetcherTask { leader: state, worker: Worker::restarted("fetcher", run) }
             });
             if fetcher.leader.add(node, partition, *epoch) {
                 changed.insert(*leader);
@@ -132,18 +132,18 @@ impl LeaderFetcher {
         let key = (partition.topic_id, partition.id.partition);
         let now = host::clock::now();
         let mut fetcher = self.fetcher.lock();
-        let committed = partition.log().high_watermark();
-        let (done, target) = match step {
+        let high_watermark = partition.log().high_watermark();
+        let (result, target) = match step {
             FollowerStep::Truncate(offset) => (partition.truncate_to(epoch, offset, now), offset),
             FollowerStep::StartAt(offset) => (partition.truncate_and_start_at(epoch, offset, now), offset),
             FollowerStep::Append | FollowerStep::ListOffsets | FollowerStep::Wait | FollowerStep::Stop => return,
         };
         let log = partition.log();
-        match done {
+        match result {
             Ok(()) => {
-                if target < committed {
+                if target < high_watermark {
                     tracing::warn!(
-                        partition = %partition.id, leader = %self.node, from = %target, upto = %committed,
+                        partition = %partition.id, leader = %self.node, from = %target, upto = %high_watermark,
                         "truncated below the high watermark: the leader does not have these committed records"
                     );
                 }

@@ -36,8 +36,8 @@ pub struct GroupCoordinators {
 pub type PendingGroupReply = Result<PendingReply<Groups>, ErrorCode>;
 
 impl GroupCoordinators {
-    /// Creates an empty set of coordinators. One starts whenever this broker becomes the leader of a partition of the
-    /// offsets topic.
+    /// Creates an empty set of coordinators. A coordinator starts whenever this broker becomes the leader of a
+    /// partition of the offsets topic.
     pub fn new(config: &NodeConfig) -> Self {
         let compression = match config.groups.offsets_topic_compression_codec {
             1 => Compression::Gzip,
@@ -48,13 +48,13 @@ impl GroupCoordinators {
         };
         let settings = settings(config);
         let assignors = settings.consumer.assignors.clone();
-        let make = move || Groups::new(settings.clone());
-        let runtime = RuntimeConfig {
+        let new_state_machine = move || Groups::new(settings.clone());
+        let runtime_config = RuntimeConfig {
             compression,
             load_buffer: usize::try_from(config.groups.offsets_load_buffer_size).unwrap_or_default(),
             commit_timeout_ms: config.groups.offsets_commit_timeout_ms.into(),
         };
-        let runtime = Runtime::new(runtime, RegexRefreshes::default(), make);
+        let runtime = Runtime::new(runtime_config, RegexRefreshes::default(), new_state_machine);
         Self { shards: Coordinators::new(runtime), assignors, cluster_view: Arc::default() }
     }
 
@@ -75,8 +75,8 @@ impl GroupCoordinators {
         };
         // The view may change while a new coordinator loads, so pass a closure that reads the view after loading.
         let latest = self.cluster_view.clone();
-        let first = move || vec![Event::ClusterView(latest.lock().clone()), Event::DeleteOrphanedOffsets];
-        self.shards.on_metadata(node, image, first);
+        let initial_events = move || vec![Event::ClusterView(latest.lock().clone()), Event::DeleteOrphanedOffsets];
+        self.shards.on_metadata(node, image, initial_events);
         let deleted_topics = delta.map(|delta| deleted_topics(before, image, delta)).unwrap_or_default();
         for coordinator in self.shards.all() {
             if let Some(view) = &new_view {

@@ -20,7 +20,7 @@ pub struct Housekeeping([Worker; 2]);
 impl Housekeeping {
     /// Starts the tasks.
     pub fn start(node: &Arc<Node>, limits: SharedLimits) -> Self {
-        let (node, flushed, tasks) = (node.clone(), node.clone(), node.tasks.clone());
+        let (node, flush_node, tasks) = (node.clone(), node.clone(), node.tasks.clone());
         let task = Worker::essential(&tasks, "housekeeping", |stop| async move {
             // Report the replicas' log directories to the controller in a separate loop, so that an unresponsive
             // controller does not delay log maintenance.
@@ -35,31 +35,32 @@ impl Housekeeping {
                 // per-IP quotas from the metadata.
                 let mut applied = None;
                 let mut offline = node.logs.offline_dirs();
-                let (mut offsets_expired, mut ids_expired) = (host::clock::monotonic(), host::clock::monotonic());
+                let (mut last_offset_expiry, mut last_id_expiry) = (host::clock::monotonic(), host::clock::monotonic());
                 loop {
                     if !stop.sleep(TICK).await {
                         return;
                     }
-                    let ticked = node.clone();
-                    if let Err(error) = host::task::blocking(move || ticked.logs.tick(host::clock::now())).await {
+                    let task_node = node.clone();
+                    if let Err(error) = host::task::blocking(move || task_node.logs.tick(host::clock::now())).await {
                         warn!(%error, "periodic log maintenance failed");
                     }
-                    let (now, quotas) = (node.config(), node.quotas.version());
-                    if !applied.is_some_and(|(config, version)| Arc::ptr_eq(&now, &config) && version == quotas) {
-                        limits.store(Arc::new(listeners::limits(&now, &node.published().image).await));
+                    let (config, quotas) = (node.config(), node.quotas.version());
+                    if !applied.is_some_and(|(previous, version)| Arc::ptr_eq(&config, &previous) && version == quotas)
+                    {
+                        limits.store(Arc::new(listeners::limits(&config, &node.published().image).await));
                     }
-                    applied = Some((now.clone(), quotas));
-                    let interval_ms = now.groups.offsets_retention_check_interval_ms;
-                    if offsets_expired.elapsed_ms() >= interval_ms.unsigned_abs() {
-                        offsets_expired = host::clock::monotonic();
-                        let expiring = node.clone();
-                        if let Err(error) = host::task::blocking(move || expiring.groups.expire()).await {
+                    applied = Some((config.clone(), quotas));
+                    let interval_ms = config.groups.offsets_retention_check_interval_ms;
+                    if last_offset_expiry.elapsed_ms() >= interval_ms.unsigned_abs() {
+                        last_offset_expiry = host::clock::monotonic();
+                        let task_node = node.clone();
+                        if let Err(error) = host::task::blocking(move || task_node.groups.expire()).await {
                             warn!(%error, "failed to expire committed offsets");
                         }
                     }
-                    let interval_ms = now.transactions.remove_expired_interval_ms.unsigned_abs();
-                    if ids_expired.elapsed_ms() >= u64::from(interval_ms) {
-                        ids_expired = host::clock::monotonic();
+                    let interval_ms = config.transactions.remove_expired_interval_ms.unsigned_abs();
+                    if last_id_expiry.elapsed_ms() >= u64::from(interval_ms) {
+                        last_id_expiry = host::clock::monotonic();
                         node.transactions.expire();
                     }
                     let failed = node.logs.offline_dirs();
@@ -75,7 +76,7 @@ impl Housekeeping {
                 () = assigning => {}
             }
         });
-        let flushing = Worker::essential(&tasks, "flushes of sealed segments", |stop| flush(flushed, stop));
+        let flushing = Worker::essential(&tasks, "flushes of sealed segments", |stop| flush(flush_node, stop));
         Self([task, flushing])
     }
 
@@ -88,8 +89,8 @@ impl Housekeeping {
 /// Flushes sealed (rolled) segments. Runs as a separate task, so that a slow flush does not delay checkpoints.
 async fn flush(node: Arc<Node>, stop: StopSignal) {
     while stop.sleep(TICK).await {
-        let flushing = node.clone();
-        if let Err(error) = host::task::blocking(move || flushing.logs.flush_sealed()).await {
+        let task_node = node.clone();
+        if let Err(error) = host::task::blocking(move || task_node.logs.flush_sealed()).await {
             warn!(%error, "sealed segments could not be flushed");
         }
     }

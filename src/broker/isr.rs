@@ -52,24 +52,24 @@ impl UnsentIsrChanges {
 }
 
 impl Node {
-    /// Records a follower's fetch offset and log start offset, which may expand the ISR. `claimed` is the leader epoch
-    /// in the request, or -1.
+    /// Records a follower's fetch offset and log start offset, which may expand the ISR. `request_epoch` is the leader
+    /// epoch in the request, or -1.
     ///
     /// # Errors
-    /// The errors of [`Partition::on_follower_fetch`]. If `claimed` is -1, UNKNOWN_LEADER_EPOCH becomes
+    /// The errors of [`Partition::on_follower_fetch`]. If `request_epoch` is -1, UNKNOWN_LEADER_EPOCH becomes
     /// NOT_LEADER_OR_FOLLOWER.
     pub fn record_follower_fetch(
         &self,
         partition: &Partition,
         fetch: FollowerFetch,
-        claimed: i32,
+        request_epoch: i32,
     ) -> Result<(), ErrorCode> {
-        match partition.on_follower_fetch(fetch, claimed) {
+        match partition.on_follower_fetch(fetch, request_epoch) {
             Ok(Some(change)) => self.isr_changes.add(partition, change),
             Ok(None) => {}
             // The follower is not a known replica. UNKNOWN_LEADER_EPOCH would imply that this leader's metadata is
-            // stale, but without an epoch in the request it could just as well be the follower's.
-            Err(ErrorCode::UnknownLeaderEpoch) if claimed == -1 => return Err(ErrorCode::NotLeaderOrFollower),
+            // stale, but without an epoch in the request the follower's metadata is just as likely to be stale.
+            Err(ErrorCode::UnknownLeaderEpoch) if request_epoch == -1 => return Err(ErrorCode::NotLeaderOrFollower),
             Err(error) => return Err(error),
         }
         Ok(())
@@ -199,8 +199,8 @@ impl IsrManager {
             let shrinking = async {
                 loop {
                     // Check twice per `replica.lag.time.max.ms`, as Kafka does.
-                    let half = node.config().replication.lag_time_max_ms.unsigned_abs() / 2;
-                    host::task::sleep(Duration::from_millis(half.max(1))).await;
+                    let interval_ms = node.config().replication.lag_time_max_ms.unsigned_abs() / 2;
+                    host::task::sleep(Duration::from_millis(interval_ms.max(1))).await;
                     node.shrink_isrs();
                 }
             };

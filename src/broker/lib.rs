@@ -1,4 +1,4 @@
-//! The node: joins all other crates into a running broker, controller, or both (`KafkaRaftServer`, `BrokerServer`,
+//! Assembles the other crates into a running node: a broker, controller, or both (`KafkaRaftServer`, `BrokerServer`,
 //! `ControllerServer`).
 //!
 //! 1. [`format()`] writes the directories' `meta.properties` before the first start, as `kafka-storage format` does.
@@ -157,6 +157,7 @@ impl Running {
     }
 
     async fn start_node(config: NodeConfig) -> anyhow::Result<Self> {
+        // Reject invalid settings before opening any socket or directory.
         replica_selector::check(&config)?;
         metrics::naming(&config)?;
         requests::authorizer(&config).map_err(anyhow::Error::msg)?;
@@ -166,10 +167,10 @@ impl Running {
         // The current configuration, swapped at each dynamic change.
         let shared_config: SharedConfig = Arc::new(ArcSwap::new(config.clone()));
         let limits: SharedLimits = listeners::limits(&config, &metadata::Image::default()).await.shared();
-        let bound = listeners::bind(&shared_config, limits.clone()).await?;
+        let bound_broker = listeners::bind(&shared_config, limits.clone()).await?;
         let bound_controller = listeners::bind_controller(&shared_config, limits.clone()).await?;
-        let listener_tls = [bound.tls(), bound_controller.tls()].concat();
-        let addresses = if config.is_broker { bound.addresses() } else { bound_controller.addresses() }.to_vec();
+        let listener_tls = [bound_broker.tls(), bound_controller.tls()].concat();
+        let addresses = if config.is_broker { bound_broker.addresses() } else { bound_controller.addresses() }.to_vec();
         let logs = Arc::new(directories::open(config.clone()).await?);
         let cluster_id = logs.cluster_id().clone();
 
@@ -177,30 +178,30 @@ impl Running {
         let controller_node = |quorum: Option<Arc<Quorum>>, watches: MetadataWatch| {
             ControllerNode::new(quorum, watches, config.clone(), controller_addresses.clone(), cluster_id.clone())
         };
-        let (metadata, local, endpoints) = if config.is_controller {
+        let (metadata, local_node, endpoints) = if config.is_controller {
             let endpoints = listeners::advertised_controller(&config, &bound_controller)?;
             let new_controller = controller_factory(&config, &cluster_id);
             let advertised = (endpoints.as_slice(), &*controller_addresses);
             let quorum = directories::quorum(&config, &logs, advertised, new_controller);
             let quorum = Arc::new(quorum.await.context("the metadata cannot be read")?);
-            let local = controller_node(Some(quorum.clone()), (quorum.watch(), quorum.watch_status()));
-            (Metadata::Voter(quorum), local, endpoints)
+            let local_node = controller_node(Some(quorum.clone()), (quorum.watch(), quorum.watch_status()));
+            (Metadata::Voter(quorum), local_node, endpoints)
         } else {
             let observer = directories::observer(&config, &logs, controller_addresses.clone());
             let observer = observer.await.context("the metadata cannot be read")?;
-            let local = controller_node(None, (observer.watch(), observer.watch_status()));
-            (Metadata::Observer(observer), local, Vec::new())
+            let local_node = controller_node(None, (observer.watch(), observer.watch_status()));
+            (Metadata::Observer(observer), local_node, Vec::new())
         };
         let request_timeout =
             Duration::from_millis(config.replication.controller_socket_timeout_ms.max(1).unsigned_abs().into());
         let tasks = Essential::default();
-        let controllers = || Controllers::new(config.node_id, local.clone(), metadata.watch(), request_timeout);
+        let controllers = || Controllers::new(config.node_id, local_node.clone(), metadata.watch(), request_timeout);
         let controller = match &metadata {
             Metadata::Observer(_) => None,
             Metadata::Voter(quorum) => {
                 // Serve the controller listener now, so that the other voters can reach this node: the steps below need
                 // a working quorum.
-                let server = bound_controller.serve(Arc::new(ControllerService(local.clone())));
+                let server = bound_controller.serve(Arc::new(ControllerService(local_node.clone())));
                 let liveness_monitor = BrokerLivenessMonitor::start(quorum.clone(), config.node_id, &tasks);
                 let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
                 let config_publisher = (!config.is_broker).then(|| {
@@ -229,7 +230,7 @@ impl Running {
         if config.is_broker {
             let applied = running.metadata.watch().0.borrow().clone();
             let published = Published { image: metadata::Image::clone(&applied.image), offset: applied.end.0 - 1 };
-            let controllers = Controllers::new(config.node_id, local, running.metadata.watch(), request_timeout);
+            let controllers = Controllers::new(config.node_id, local_node, running.metadata.watch(), request_timeout);
             let channel = requests::inter_broker_channel(&shared_config).map_err(anyhow::Error::msg)?;
             let node = Node::new(cluster_id.0, shared_config, published, logs, controllers, channel, tasks);
             node.listener_tls.get_or_init(|| listener_tls);
@@ -238,7 +239,7 @@ impl Running {
                 biased;
                 // Abort startup if the node fails in the meantime: a broker that cannot write must not be unfenced.
                 reason = running.failed() => bail!(reason),
-                started = RunningBroker::start(node, bound, limits, images) => started?,
+                started = RunningBroker::start(node, bound_broker, limits, images) => started?,
             };
             running.broker = Some(broker);
         }
@@ -285,7 +286,7 @@ impl Running {
         UserListener::new(node.shared_config(), |listener| node.address_of(node.id(), listener))
     }
 
-    /// Returns the latest changes of leaders, ISRs and brokers in the cluster.
+    /// Returns the recent leader, ISR and broker changes in the cluster.
     pub fn history(&self) -> ChangeHistory {
         match &self.metadata {
             Metadata::Voter(quorum) => quorum.history(),
@@ -316,8 +317,10 @@ impl Running {
         self.directories.clone()
     }
 
-    /// Waits until the node cannot continue, and returns the reason. For example, the metadata log or all log
-    /// directories failed, a directory failure could not be reported to the controller, or an essential task panicked.
+    /// Waits until the node cannot continue, and returns the reason. Reasons include a failed metadata log, the loss of
+    /// all log directories, a directory failure that could not be reported to the controller, and a panic in an
+    /// essential task.
+    ///
     /// The caller should then exit the process, so that the cluster fails over and a supervisor can restart the node.
     pub fn failed(&self) -> NodeFuture<'_, String> {
         Box::pin(self.until_failed())
@@ -402,19 +405,19 @@ impl RunningBroker {
         let (log_dirs, previous_epoch) = (node.logs.online_ids(), node.logs.previous_broker_epoch());
         node.register(BrokerRegistration { endpoints, log_dirs, previous_epoch }).await?;
         let heartbeats = HeartbeatSender::start(&node);
-        let (loading, newest) = (node.clone(), images.clone());
-        let loaded = host::task::blocking(move || {
-            loading.apply_dynamic(&loading.published().image);
-            load(&loading)?;
-            let published = loading.published();
-            loading.groups.on_metadata(&loading, &published.image, &published.image, None);
-            loading.transactions.on_metadata(&loading, &published.image);
+        let (loading_node, image_watch) = (node.clone(), images.clone());
+        let load_task = host::task::blocking(move || {
+            loading_node.apply_dynamic(&loading_node.published().image);
+            load(&loading_node)?;
+            let published = loading_node.published();
+            loading_node.groups.on_metadata(&loading_node, &published.image, &published.image, None);
+            loading_node.transactions.on_metadata(&loading_node, &published.image);
             // Publish the newest metadata before the broker is unfenced.
-            let newest = newest.borrow().clone();
-            loading.apply_newest_image(&newest);
+            let newest = image_watch.borrow().clone();
+            loading_node.apply_newest_image(&newest);
             anyhow::Ok(())
         });
-        loaded.await??;
+        load_task.await??;
         let publisher = Publisher::start(&node, images);
         let housekeeping = Housekeeping::start(&node, limits);
         let cleaner = Cleaner::start(&node);
@@ -473,8 +476,9 @@ fn load(node: &Node) -> anyhow::Result<()> {
         !is_assigned
     };
     let logs: &LogManager = &node.logs;
-    let assigned = |at: &TopicPartition| image.topic(&at.topic)?.partitions.get(&at.partition)?.directory(node.id());
-    logs.load(config_of, is_stray, assigned, host::clock::now())?;
+    let assigned_dir =
+        |at: &TopicPartition| image.topic(&at.topic)?.partitions.get(&at.partition)?.directory(node.id());
+    logs.load(config_of, is_stray, assigned_dir, host::clock::now())?;
     node.add_loaded_partitions(image);
     Ok(())
 }

@@ -29,7 +29,7 @@ use wire::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::node::Node;
 use crate::text::{text, text_or_null};
 
-/// Interval between heartbeats while the broker waits to be unfenced or to shut down.
+/// Interval between heartbeats after a failed one, and while the broker waits to be unfenced or to shut down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for the controller. After this time, a controlled shutdown that gets no response is abandoned, and
 /// a broker that is still unregistered logs a warning.
@@ -153,9 +153,9 @@ impl BrokerLifecycle {
         }
         let response = HeartbeatResponse { fenced: response.is_fenced, should_shut_down: response.should_shut_down };
         let _ = self.response.send_replace(Some(response));
-        let stopping = self.stopping.load(Ordering::Acquire) && !response.should_shut_down;
-        let fenced = self.ready.load(Ordering::Acquire) && response.fenced;
-        Ok(if stopping || fenced { RETRY_INTERVAL } else { interval })
+        let awaits_shutdown = self.stopping.load(Ordering::Acquire) && !response.should_shut_down;
+        let awaits_unfencing = self.ready.load(Ordering::Acquire) && response.fenced;
+        Ok(if awaits_shutdown || awaits_unfencing { RETRY_INTERVAL } else { interval })
     }
 }
 
@@ -179,14 +179,14 @@ impl HeartbeatSender {
                 let heartbeat = node.lifecycle.heartbeat(&node.controllers, interval, || node.heartbeat_report());
                 let result = host::task::timeout(interval.max(Duration::from_secs(1)), heartbeat).await;
                 let result = result.unwrap_or_else(|_| Err(anyhow::anyhow!("the controller did not respond in time")));
-                let next = match result {
-                    Ok(next) => {
+                let delay = match result {
+                    Ok(delay) => {
                         if has_warned {
                             info!("the controller accepts heartbeats from this broker again");
                         }
                         has_warned = false;
                         (reported_offline, unreported_since) = (offline, None);
-                        next
+                        delay
                     }
                     Err(error) => {
                         if !has_warned {
@@ -212,7 +212,7 @@ impl HeartbeatSender {
                         () = node.controllers.new_leader() => {}
                     }
                 };
-                let _ = host::task::timeout(next, woken).await;
+                let _ = host::task::timeout(delay, woken).await;
             }
         });
         Self { task }
@@ -289,15 +289,15 @@ impl Node {
                 warn!(reason, "this broker is not registered with the controller yet; retrying");
             }
             if host::clock::monotonic() >= deadline {
-                bail!("no controller has registered this broker in {timeout_ms} ms: {reason}");
+                bail!("no controller has registered this broker within {timeout_ms} ms: {reason}");
             }
             self.controllers.pause().await;
         };
         self.set_epoch(epoch);
         let id = self.id();
-        let is_registered =
+        let registration_applied =
             self.controllers.until_applied(|image| image.brokers.get(&id).is_some_and(|it| it.broker_epoch >= epoch));
-        let applied = host::task::timeout_at(deadline, is_registered)
+        let applied = host::task::timeout_at(deadline, registration_applied)
             .await
             .context("timed out waiting for this broker's registration in the metadata log")?;
         let image = metadata::Image::clone(&applied.image);

@@ -45,6 +45,7 @@ async fn bind_all(
         let Some(address) = java_address(&addresses) else { continue };
         let tls = match listener.protocol.has_tls() {
             true => {
+                // Fail now if `ssl.principal.mapping.rules` is invalid.
                 principal_mapper(config, &listener.name).map_err(anyhow::Error::msg)?;
                 Some(ServerTls::new(shared_config, &listener.name)?)
             }
@@ -71,8 +72,8 @@ async fn bind_all(
 /// connections.
 fn java_address(addresses: &[SocketAddr]) -> Option<SocketAddr> {
     let address = host::net::preferred(addresses)?;
-    let takes_both = address.ip().is_unspecified() && host::net::has_ipv6();
-    Some(if takes_both { (Ipv6Addr::UNSPECIFIED, address.port()).into() } else { address })
+    let dual_stack = address.ip().is_unspecified() && host::net::has_ipv6();
+    Some(if dual_stack { (Ipv6Addr::UNSPECIFIED, address.port()).into() } else { address })
 }
 
 /// Connection and request limits from the configuration, and the quotas for client addresses from the metadata.
@@ -221,8 +222,8 @@ mod tests {
         };
         assert_eq!(choice(&["[::1]:9092", "127.0.0.1:9092"]).unwrap(), "127.0.0.1:9092");
         assert_eq!(choice(&["[::1]:9092"]).unwrap(), "[::1]:9092");
-        let all = if host::net::has_ipv6() { "[::]:9092" } else { "0.0.0.0:9092" };
-        assert_eq!(choice(&["0.0.0.0:9092"]).unwrap(), all);
+        let wildcard = if host::net::has_ipv6() { "[::]:9092" } else { "0.0.0.0:9092" };
+        assert_eq!(choice(&["0.0.0.0:9092"]).unwrap(), wildcard);
         assert_eq!(choice(&[]), None);
     }
 }

@@ -41,7 +41,7 @@ use groups::Groups;
 use metadata::UncleanElections;
 use rates::Rates;
 
-/// Minimum window of the request time quantiles, in milliseconds.
+/// Minimum length of a time window for request latency quantiles, in milliseconds.
 const QUANTILES_INTERVAL_MS: u64 = 60_000;
 
 /// The counters of request handlers and replication.
@@ -183,7 +183,7 @@ impl NodePages {
     }
 
     async fn collect(&self) -> String {
-        let _one = self.collecting.lock().await;
+        let _guard = self.collecting.lock().await;
         let Sources { broker, node_id, naming, logs, images, status, raft_channel, quorum } = &self.sources;
         let mut page = Page::new(*naming);
         process::write(&mut page, &self.rates, logs);
@@ -236,7 +236,7 @@ impl Sources {
         if !is_unfenced || !node.lifecycle.is_running() {
             return Some("the broker is fenced");
         }
-        (!is_in_sync(&published.image, node.id())).then_some("replicas of the broker are not in sync")
+        (!is_in_sync(&published.image, node.id())).then_some("some replicas on this broker are not in sync")
     }
 }
 

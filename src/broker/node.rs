@@ -106,7 +106,7 @@ pub struct Node {
     /// The ACL authorizer; `None` if none is configured, in which case everything is allowed.
     authorizer: Option<Arc<Authorizer>>,
     epoch: AtomicI64,
-    /// The session of this broker's requests to itself.
+    /// The client identity of the requests that this broker sends to itself.
     own_session: Arc<Session>,
 }
 
@@ -272,8 +272,8 @@ impl Node {
         Authorization::new(self.authorizer.as_ref(), &self.image.load().image, context)
     }
 
-    /// Returns true if a client may fetch as a follower. This check only affects scheduling; a denial is logged later,
-    /// when the fetch is handled.
+    /// Returns true if a client may fetch as a follower. Used only to give follower fetches priority. The fetch is
+    /// authorized again when it is handled, and a denial is logged then.
     pub fn may_replicate(&self, context: &Context) -> bool {
         self.authorization(context).cluster_or_resource(AclOperation::ClusterAction)
     }
@@ -340,19 +340,19 @@ impl Node {
 
     /// Handles an error of a partition's log, and returns the error for clients. A failed disk takes the log directory
     /// offline. Damaged records affect this partition only (`ReplicaManager.readFromLog`).
-    pub fn storage_failed(&self, at: &TopicPartition, error: &StorageError) -> ErrorCode {
+    pub fn storage_failed(&self, partition: &TopicPartition, error: &StorageError) -> ErrorCode {
         if let StorageError::Closed = error {
             return ErrorCode::NotLeaderOrFollower;
         }
-        self.logs.failed(at, error);
+        self.logs.failed(partition, error);
         error.code()
     }
 
     /// Handles a failed log read, and returns the error code for the client.
-    pub fn read_failed(&self, at: &TopicPartition, error: &ReadError) -> ErrorCode {
+    pub fn read_failed(&self, partition: &TopicPartition, error: &ReadError) -> ErrorCode {
         match error {
             ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-            ReadError::Storage(error) => self.storage_failed(at, error),
+            ReadError::Storage(error) => self.storage_failed(partition, error),
         }
     }
 

@@ -1,4 +1,4 @@
-//! A partition with a replica on this broker, as its leader or as a follower (`Partition`).
+//! A partition with a replica on this broker, as its leader or as a follower (Kafka's `Partition`).
 
 mod following;
 mod future_replica;
@@ -85,7 +85,7 @@ enum Role {
 pub struct LeaderAppend {
     /// The offsets that the log assigned.
     pub appended: LogAppendInfo,
-    /// The outcome for acks=all, or `None` while replicas in the ISR lack the records.
+    /// The outcome for acks=all, or `None` if the high watermark has not passed the records yet.
     pub acknowledged: Option<Result<(), ErrorCode>>,
     /// The leader term of the append, for [`Partition::acknowledged`].
     pub leader_term: u64,
@@ -151,13 +151,14 @@ impl Partition {
         let effects = match &mut *role {
             Role::Leader { leader, .. } => {
                 let leader = leader.get_mut();
-                let configured = leader.on_config(isr_config, now, &*self.brokers);
+                let config_effects = leader.on_config(isr_config, now, &*self.brokers);
                 let effects = leader.on_metadata(leadership, now, &*self.brokers);
-                LeaderEffects { high_watermark: effects.high_watermark.or(configured.high_watermark), ..effects }
+                LeaderEffects { high_watermark: effects.high_watermark.or(config_effects.high_watermark), ..effects }
             }
             Role::Follower { last_term } => {
-                let (end, mark) = (self.log().end_offset(), self.log().high_watermark());
-                let (leader, effects) = Leader::new(me, leadership, end, mark, isr_config, now, &*self.brokers);
+                let (end, high_watermark) = (self.log().end_offset(), self.log().high_watermark());
+                let (leader, effects) =
+                    Leader::new(me, leadership, end, high_watermark, isr_config, now, &*self.brokers);
                 *role = Role::Leader { leader: Mutex::new(leader), leader_term: *last_term + 1 };
                 effects
             }
@@ -183,8 +184,8 @@ impl Partition {
         self.wake();
     }
 
-    /// Appends records of clients or coordinators as the leader (`Partition.appendRecordsToLeader`). With `acks_all`,
-    /// the ISR must have at least `min.insync.replicas` members (`NotEnoughReplicasException`).
+    /// As the leader, appends records from a client or a coordinator (`Partition.appendRecordsToLeader`). With
+    /// `acks_all`, the ISR must have at least `min.insync.replicas` members (`NotEnoughReplicasException`).
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, or if a given `epoch` is not the current leader epoch;
@@ -220,11 +221,12 @@ impl Partition {
         Ok(LeaderAppend { appended, acknowledged, leader_term: *leader_term })
     }
 
-    /// Returns the outcome of an acks=all append up to `upto`, or `None` while replicas in the ISR lack the records.
-    pub fn acknowledged(&self, upto: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
+    /// Returns the outcome of an acks=all append that ends at `end_offset` (exclusive), or `None` while it is still
+    /// being replicated.
+    pub fn acknowledged(&self, end_offset: Offset, leader_term: u64) -> Option<Result<(), ErrorCode>> {
         match &*self.role.read() {
             Role::Leader { leader, leader_term: current } if *current == leader_term => {
-                leader.lock().acknowledged(upto)
+                leader.lock().acknowledged(end_offset)
             }
             _ => Some(Err(ErrorCode::NotLeaderOrFollower)),
         }
@@ -302,7 +304,8 @@ impl Partition {
     /// As [`Partition::check_epoch`], for requests that only a leader can serve.
     ///
     /// # Errors
-    /// Those of [`Partition::check_epoch`] first, since they are more precise; then NOT_LEADER_OR_FOLLOWER.
+    /// The errors of [`Partition::check_epoch`], or NOT_LEADER_OR_FOLLOWER. The epoch is checked first, because its
+    /// errors are more precise.
     pub fn check_leads(&self, claimed: i32) -> Result<(), ErrorCode> {
         self.check_epoch(claimed)?;
         if self.is_leader() { Ok(()) } else { Err(ErrorCode::NotLeaderOrFollower) }
@@ -320,15 +323,15 @@ impl Partition {
         IsrConfig { min_insync, lag_max_ms }
     }
 
-    /// Calls `decide` on the leader state and applies the effects to the log. Returns the ISR change to propose, if
-    /// any; the outer `None` means that this broker is not the leader.
+    /// Calls `handle_event` on the leader state and applies the effects to the log. Returns the ISR change to propose,
+    /// if any; the outer `None` means that this broker is not the leader.
     fn decide(
         &self,
-        decide: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,
+        handle_event: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,
     ) -> Option<Result<Option<IsrChange>, ErrorCode>> {
         let role = self.role.read();
         let Role::Leader { leader, .. } = &*role else { return None };
-        let decided = decide(&mut leader.lock(), host::clock::uptime());
+        let decided = handle_event(&mut leader.lock(), host::clock::uptime());
         Some(decided.map(|effects| {
             self.apply_effects(&self.log(), &effects);
             effects.isr_change
@@ -339,8 +342,8 @@ impl Partition {
     /// produce requests with acks=all, and coordinators (`Partition.tryCompleteDelayedRequests`). A leader's high
     /// watermark advances nowhere else.
     fn apply_effects(&self, log: &Log, effects: &LeaderEffects) {
-        if let Some(mark) = effects.high_watermark {
-            log.set_high_watermark(mark);
+        if let Some(high_watermark) = effects.high_watermark {
+            log.set_high_watermark(high_watermark);
             self.consumer_fetches.on_new_records(log);
             self.delayed_produces.wake();
         }

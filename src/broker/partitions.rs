@@ -44,7 +44,7 @@ impl Partitions {
         !self.unopened.lock().is_empty()
     }
 
-    /// Removes a partition and wakes its parked requests.
+    /// Removes a partition and makes it a follower, which wakes its parked requests.
     pub fn remove(&self, topic: TopicId, partition: PartitionIndex) -> Option<Arc<Partition>> {
         let removed = self.hosted.write().remove(&(topic, partition));
         if let Some(partition) = &removed {
@@ -53,7 +53,7 @@ impl Partitions {
         removed
     }
 
-    /// Returns all partitions, in the order of their topic ids.
+    /// Returns all partitions whose logs are open, in the order of their topic ids.
     pub fn all(&self) -> Vec<Arc<Partition>> {
         self.hosted.read().values().cloned().collect()
     }

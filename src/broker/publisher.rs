@@ -86,7 +86,7 @@ impl Node {
         // Delete logs before creating new ones: a topic may have been created again under the same name.
         self.delete_logs(&before.image, &image, &delta);
         self.prepare_min_isr(&image, &delta, has_new_defaults);
-        let followers = self.apply_topics(&image, delta.topics.clone(), &self.partitions.take_unopened());
+        let to_fetch = self.apply_topics(&image, delta.topics.clone(), &self.partitions.take_unopened());
         self.apply_configs(&image, &delta, has_new_defaults);
         // Publish the image only after the logs are open, so that no handler finds a topic without its log.
         self.publish(Published { image: Image::clone(&image), offset });
@@ -97,11 +97,11 @@ impl Node {
         }
         if let Some(node) = self.me() {
             // Start fetching only now, because fetchers look up the leaders' addresses in the published image.
-            self.fetchers.add_partitions(&node, &followers);
+            self.fetchers.add_partitions(&node, &to_fetch);
         }
         self.alter_log_dirs.metadata_watchers.wake();
         if !delta.brokers.is_empty() {
-            // A broker in controlled shutdown waits until all other brokers have seen its leaderships move. Heartbeats
+            // Another broker may be in controlled shutdown, waiting for this one to see the new leaders. Heartbeats
             // report the published offset, so send a heartbeat right away.
             self.lifecycle.wake();
         }

@@ -39,11 +39,11 @@ pub struct FetchPartition {
 /// The parameters of a fetch request (`FetchParams`).
 #[derive(Clone, Debug)]
 pub struct FetchParams {
-    /// Read only committed records, without those of open transactions (`isolation.level=read_committed`, KIP-98).
+    /// True if the read stops at the last stable offset (`isolation.level=read_committed`, KIP-98).
     pub committed_only: bool,
     /// True if the request has topic ids, so that an unknown topic is reported as UNKNOWN_TOPIC_ID.
     pub by_id: bool,
-    /// Limit for the size of the response.
+    /// Limit for the total size of the records in the response.
     pub max_bytes: usize,
     pub reader: Reader,
     /// The rack of a consumer that may be redirected to a closer replica.
@@ -116,8 +116,8 @@ impl FetchResult {
 }
 
 impl Node {
-    /// Waits until the partitions have `min_bytes`, or until `max_wait_ms` have passed. Gives up with an empty result
-    /// when `is_replaced` returns true: the follower has opened a new fetch session, and ignores this response.
+    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. Gives up with an empty result if the follower
+    /// has opened a new fetch session (`is_replaced`), because it would ignore this response.
     pub async fn read_when_ready(
         &self,
         requested: &[FetchPartition],
@@ -134,7 +134,7 @@ impl Node {
             }
         }
         let read = || {
-            // Read only after parking the fetch on its partitions (above), so that no append goes unnoticed.
+            // The fetch must be parked on its partitions before this read, so that no append goes unnoticed.
             delayed.begin();
             let result = self.read(requested, params, Some(&delayed));
             if result.is_enough(params) {
@@ -237,7 +237,7 @@ fn read_partition(
     requested: &FetchPartition,
     ReadContext { params, selector, delayed }: ReadContext<'_>,
     max_bytes: usize,
-    is_first: bool,
+    min_one_batch: bool,
 ) -> Result<fetch::Partition<FileSlice>, ErrorCode> {
     match params.reader {
         Reader::Consumer { from_followers: true } => partition.check_epoch(requested.leader_epoch)?,
@@ -274,12 +274,13 @@ fn read_partition(
     };
     let max = max_bytes.min(requested.max_bytes.max(0) as usize);
     let failed = |error: ReadError| node.read_failed(&partition.id, &error);
-    let slice = log.read(requested.fetch_offset, max, end, is_first).map_err(failed)?;
+    let slice = log.read(requested.fetch_offset, max, end, min_one_batch).map_err(failed)?;
     if let Some((delayed, at)) = delayed {
         // Tell the parked fetch how many more bytes this partition can contribute. That is 0 if the read hit a limit,
         // because later appends then cannot add to the response.
-        let is_all = slice.next_offset >= end;
-        let room = if is_all { (requested.max_bytes.max(0) as usize).saturating_sub(slice.len as usize) } else { 0 };
+        let reached_end = slice.next_offset >= end;
+        let room =
+            if reached_end { (requested.max_bytes.max(0) as usize).saturating_sub(slice.len as usize) } else { 0 };
         delayed.record_read(at, slice.next_offset, slice.len > 0, room);
     }
     if let Reader::Follower(follower, broker_epoch) = params.reader {

@@ -25,7 +25,7 @@ const LEADER: &str = "org.apache.kafka.common.replica.LeaderSelector";
 pub fn check(config: &NodeConfig) -> anyhow::Result<()> {
     match config.replication.selector_class.as_deref() {
         None | Some("" | BY_RACK | LEADER) => Ok(()),
-        Some(other) => bail!("replica.selector.class: {other} is not supported; the only selector is {BY_RACK}"),
+        Some(other) => bail!("replica.selector.class: {other} is not supported; use {BY_RACK} or leave it unset"),
     }
 }
 

@@ -58,28 +58,28 @@ pub(crate) async fn start(id: i32, dir: &tempfile::TempDir, extra: &[(&str, &str
     Running::start(NodeConfig::from_settings(settings).unwrap()).await.unwrap()
 }
 
-pub(crate) fn node(of: &Running) -> &Arc<Node> {
-    &of.broker.as_ref().unwrap().node
+pub(crate) fn node(running: &Running) -> &Arc<Node> {
+    &running.broker.as_ref().unwrap().node
 }
 
-pub(crate) fn quorum(of: &Running) -> &Quorum {
-    match &of.metadata {
+pub(crate) fn quorum(running: &Running) -> &Quorum {
+    match &running.metadata {
         Metadata::Voter(quorum) => quorum,
         Metadata::Observer(_) => panic!("this node is not a controller"),
     }
 }
 
 /// Submits an event to a node's controller, and waits until the same node's broker has applied the decision.
-async fn decide(of: &Running, event: Event) -> Reply {
-    let reply = quorum(of).submit(event).await.unwrap();
-    until_metadata_applied(of).await;
+async fn decide(running: &Running, event: Event) -> Reply {
+    let reply = quorum(running).submit(event).await.unwrap();
+    until_metadata_applied(running).await;
     reply
 }
 
 /// Waits until a broker has applied the decisions of its own controller.
-async fn until_metadata_applied(of: &Running) {
-    let decided = quorum(of).watch().borrow().end;
-    node(of).controllers.until_published(|end| end >= decided).await;
+async fn until_metadata_applied(running: &Running) {
+    let decided = quorum(running).watch().borrow().end;
+    node(running).controllers.until_published(|end| end >= decided).await;
 }
 
 /// A leader and a follower, with one topic on both.
@@ -95,9 +95,9 @@ impl Pair {
         Self::with(&[("min.insync.replicas", min_insync)], [&[], &[]]).await
     }
 
-    /// Starts both brokers and creates a topic with the configurations in `topic`; `extra` has settings for the leader
-    /// and for the follower.
-    async fn with(topic: &[(&str, &str)], extra: [&[(&str, &str)]; 2]) -> Self {
+    /// Starts both brokers and creates a topic with `topic_configs`. `extra` holds additional broker settings: first
+    /// the leader's, then the follower's.
+    async fn with(topic_configs: &[(&str, &str)], extra: [&[(&str, &str)]; 2]) -> Self {
         let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let (leader, follower) = (start(1, &dirs[0], extra[0]).await, start(2, &dirs[1], extra[1]).await);
         let endpoint = BrokerEndpoint {
@@ -127,7 +127,7 @@ impl Pair {
             partitions: -1,
             replication_factor: -1,
             assignments: [0, 1].map(|index| (index, vec![NodeId(1), NodeId(2)])).into(),
-            configs: topic.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect(),
+            configs: topic_configs.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect(),
             describable: false,
         };
         let event = Event::CreateTopics(CreateTopics { topics: vec![new], validate_only: false, seed: 1 });
@@ -159,8 +159,8 @@ impl Pair {
     /// Publishes the controller's current metadata to the follower.
     async fn publish_to_follower(&self) {
         let (node, published) = (node(&self.follower).clone(), node(&self.leader).published());
-        let follow = move || node.apply_metadata(Arc::new(published.image.clone()), published.offset);
-        host::task::blocking(follow).await.unwrap();
+        let apply = move || node.apply_metadata(Arc::new(published.image.clone()), published.offset);
+        host::task::blocking(apply).await.unwrap();
     }
 
     fn isr(&self) -> Vec<i32> {
@@ -168,8 +168,8 @@ impl Pair {
         published.image.partition(TOPIC, PartitionIndex(0)).unwrap().isr.iter().map(|id| id.0).collect()
     }
 
-    fn replica(&self, of: &Running) -> Arc<Partition> {
-        node(of).partitions.get(self.topic, PartitionIndex(0)).unwrap()
+    fn replica(&self, running: &Running) -> Arc<Partition> {
+        node(running).partitions.get(self.topic, PartitionIndex(0)).unwrap()
     }
 
     /// Produces one record to the leader. Returns the error and the base offset.
@@ -203,10 +203,10 @@ pub(crate) async fn send<R: Request>(address: SocketAddr, version: i16, request:
     TestClient::connect(address).await.send(version, version, &request).await
 }
 
-/// Waits until `is_so` returns true, at most 20 seconds.
-pub(crate) async fn until(what: &str, is_so: impl Fn() -> bool) {
+/// Waits until `condition` returns true, at most 20 seconds.
+pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
     let begun = host::clock::monotonic();
-    while !is_so() {
+    while !condition() {
         assert!(begun.elapsed_ms() < 20_000, "timed out after 20 s waiting until {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }

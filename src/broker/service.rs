@@ -1,4 +1,4 @@
-//! Requests on the broker's listeners.
+//! Handles requests on the broker's listeners.
 
 use std::future::poll_fn;
 use std::pin::pin;

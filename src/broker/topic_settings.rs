@@ -1,4 +1,4 @@
-//! A topic's configuration, converted for its logs and partition leaders.
+//! Converts a topic's configuration into the settings that its logs and partition leaders use.
 
 use config::{NodeConfig, TopicConfig, validate_topic_config};
 use metadata::{ConfigResource, Image};
@@ -25,12 +25,12 @@ pub struct TopicSettings {
 impl TopicSettings {
     /// Resolves the configuration of `topic` from its overrides in `image` and the node's defaults.
     pub fn of(node: &NodeConfig, image: &Image, topic: &str) -> Self {
-        let own = settings(image, &ConfigResource::topic(topic));
-        let config = TopicConfig::new(node, &own).or_else(|error| {
+        let overrides = settings(image, &ConfigResource::topic(topic));
+        let config = TopicConfig::new(node, &overrides).or_else(|error| {
             // The overrides may come from an Apache Kafka version that accepts values which Ottla rejects. Drop only
             // the invalid ones: dropping them all would restore the default retention, which could delete records.
             tracing::warn!(topic, %error, "ignoring invalid topic configs; using the broker's defaults for them");
-            let mut valid = own.clone();
+            let mut valid = overrides.clone();
             valid.retain(|name, value| validate_topic_config(name, value).is_ok());
             TopicConfig::new(node, &valid)
         });

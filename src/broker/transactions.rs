@@ -47,13 +47,13 @@ impl TransactionCoordinators {
 
     /// Applies new metadata.
     pub fn on_metadata(&self, node: &Node, image: &Image) {
-        let now = settings(&node.config(), image);
-        let has_changed = std::mem::replace(&mut *self.settings.lock(), now.clone()) != now;
+        let new_settings = settings(&node.config(), image);
+        let has_changed = std::mem::replace(&mut *self.settings.lock(), new_settings.clone()) != new_settings;
         // The settings may change while a coordinator loads, so pass a callback that reads them after loading.
         let latest = self.settings.clone();
         self.shards.on_metadata(node, image, move || vec![Event::Settings(latest.lock().clone())]);
         if has_changed {
-            self.notify(&Event::Settings(now));
+            self.notify(&Event::Settings(new_settings));
         }
     }
 

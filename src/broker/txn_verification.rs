@@ -41,6 +41,7 @@ impl Node {
             started.map_err(|error| error.code())
         };
         let mut results: VerificationResults = append.partitions.iter().map(start).collect();
+        // At this point, `Verified` only means that verification has started: the coordinator must still confirm it.
         let unverified = append.partitions.iter().zip(&results);
         let unverified = unverified.filter(|(_, result)| matches!(result, Ok(TransactionCheck::Verified(_))));
         let partitions: Vec<_> = unverified.map(|((partition, _), _)| partition.id.clone()).collect();
@@ -48,20 +49,20 @@ impl Node {
             return results;
         }
         let (id, producer) = (append.transactional_id.clone(), append.producer);
-        let verified = self.txn_verifications.verify(self, id, producer, adds_partitions, partitions).await;
-        for (unverified, result) in append.partitions.iter().zip(&mut results) {
+        let response = self.txn_verifications.verify(self, id, producer, adds_partitions, partitions).await;
+        for (entry, result) in append.partitions.iter().zip(&mut results) {
             if !matches!(*result, Ok(TransactionCheck::Verified(_))) {
                 continue;
             }
-            let error = match &verified {
+            let error = match &response {
                 Err(error) => Some(*error),
-                Ok(errors) => errors.get(&unverified.0.id).copied(),
+                Ok(errors) => errors.get(&entry.0.id).copied(),
             };
             match error {
                 // Get a new verification guard. Any marker invalidates the guard, and the previous transaction's marker
-                // may have arrived during the call to the coordinator. This cannot reopen the current transaction if it
-                // has ended: its marker would have bumped the producer epoch, so `start` would fail.
-                None if adds_partitions => *result = start(unverified),
+                // may have arrived during the call to the coordinator. This is safe: if the current transaction had
+                // ended too, its marker would have bumped the producer epoch, so `start` would fail.
+                None if adds_partitions => *result = start(entry),
                 None => {}
                 Some(ErrorCode::ProducerFenced) => *result = Err(ErrorCode::InvalidProducerEpoch),
                 Some(ErrorCode::TransactionAbortable) if !context.knows_transaction_abortable() => {

@@ -82,8 +82,8 @@ mod tests {
         watchers.remove(&leaves);
         watchers.wake();
         let is_woken = |waiter: &Notify| {
-            let mut is_woken = std::pin::pin!(waiter.notified());
-            is_woken.as_mut().enable()
+            let mut notified = std::pin::pin!(waiter.notified());
+            notified.as_mut().enable()
         };
         assert_eq!((is_woken(&stays), is_woken(&leaves)), (true, false));
     }

@@ -16,7 +16,7 @@ pub struct Args {
     /// Overrides a configuration key, as `key=value`; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub overrides: Vec<String>,
-    /// Serves metrics and health checks over HTTP on this address (127.0.0.1:9404 if none is given).
+    /// Serves metrics and health checks over HTTP on this address; `--metrics` alone means 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "9404")]
     pub metrics: Option<String>,
     /// Serves the web console, on the same address as the metrics.
@@ -48,10 +48,10 @@ pub enum Command {
     Container(Container),
     #[command(flatten)]
     Tool(Box<tools::Tool>),
-    /// Lists, creates, describes and deletes topics, with the options of `kafka-topics`, for scripts.
+    /// Stands in for `kafka-topics` in scripts: lists, creates, describes and deletes topics.
     #[command(hide = true)]
     KafkaTopics(Topics),
-    /// Lists the APIs of each broker with their versions, as `kafka-broker-api-versions` does, for scripts.
+    /// Stands in for `kafka-broker-api-versions` in scripts: lists the APIs of each broker with their versions.
     #[command(hide = true)]
     KafkaBrokerApiVersions(Bootstrap),
 }
@@ -65,7 +65,7 @@ pub struct Serve {
     /// Overrides a key of the configuration file, as `key=value`; may be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub overrides: Vec<String>,
-    /// Serves metrics and health checks over HTTP on this address (127.0.0.1:9404 if none is given).
+    /// Serves metrics and health checks over HTTP on this address; `--metrics` alone means 127.0.0.1:9404.
     #[arg(long, value_name = "HOST:PORT", num_args = 0..=1, require_equals = true, default_missing_value = "9404")]
     pub metrics: Option<String>,
     /// Serves the web console, on the same address as the metrics.

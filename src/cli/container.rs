@@ -15,7 +15,8 @@ use crate::{Failure, serve};
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// The default log directories of `apache/kafka` and `cp-kafka`, in that order. If KAFKA_LOG_DIRS is not set, Ottla
-/// uses the first one if it exists, or else the second. In Ottla's image, the first exists only as a mounted volume.
+/// uses the first one if it exists, or else the second. In Ottla's image, the first exists only if the user mounts a
+/// volume there.
 const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
 
 /// The directory in which Kafka's images expect key stores and the files with their passwords.
@@ -27,8 +28,8 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
         true => host::fs::read(&args.mounted).with_context(|| format!("{} cannot be read", args.mounted.display()))?,
         false => Vec::new(),
     };
-    let [temporary, volume] = LOG_DIRS;
-    let log_dir = if host::fs::exists(temporary) { temporary } else { volume };
+    let [apache_dir, confluent_dir] = LOG_DIRS;
+    let log_dir = if host::fs::exists(apache_dir) { apache_dir } else { confluent_dir };
     // Skip variables that are not UTF-8: they cannot be settings.
     let variables =
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));

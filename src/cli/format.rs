@@ -17,8 +17,8 @@ pub fn format(args: Format) -> Result<(), Failure> {
     };
     let mut features = Vec::new();
     for feature in &args.feature {
-        let level = feature.split_once('=').and_then(|(name, level)| Some((name.to_owned(), level.parse().ok()?)));
-        features.push(level.ok_or_else(|| {
+        let parsed = feature.split_once('=').and_then(|(name, level)| Some((name.to_owned(), level.parse().ok()?)));
+        features.push(parsed.ok_or_else(|| {
             Failure::InvalidUsage(anyhow!("invalid feature {feature:?}: expected NAME=LEVEL, such as kraft.version=1"))
         })?);
     }

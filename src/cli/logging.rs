@@ -9,8 +9,8 @@ use tracing_subscriber::{Layer, fmt};
 
 use crate::args::LogFormat;
 
-/// The log levels used if RUST_LOG is not set. openraft's logging is off, because it reports every message that fails
-/// to reach a voter. The `quorum` crate logs the relevant events instead.
+/// The log levels used if RUST_LOG is unset, empty or invalid. openraft's logging is off, because it reports every
+/// message that fails to reach a voter. The `quorum` crate logs the relevant events instead.
 const LEVELS: &str = "info,openraft=off";
 
 /// Installs the logger. RUST_LOG sets one level, or levels by crate such as `info,storage=debug`.
@@ -20,10 +20,10 @@ pub fn start(format: LogFormat) {
     let levels = levels.or_else(|| LEVELS.parse().ok()).unwrap_or_default();
     // Use colours only on a terminal, and only if NO_COLOR is unset or empty (https://no-color.org).
     let has_colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
-    let lines = fmt::layer().with_writer(std::io::stderr);
-    let lines = match format {
-        LogFormat::Text => lines.with_target(false).with_ansi(has_colours).boxed(),
-        LogFormat::Json => lines.json().flatten_event(true).boxed(),
+    let layer = fmt::layer().with_writer(std::io::stderr);
+    let layer = match format {
+        LogFormat::Text => layer.with_target(false).with_ansi(has_colours).boxed(),
+        LogFormat::Json => layer.json().flatten_event(true).boxed(),
     };
-    tracing_subscriber::registry().with(lines).with(levels).init();
+    tracing_subscriber::registry().with(layer).with(levels).init();
 }

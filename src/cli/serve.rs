@@ -12,7 +12,7 @@ use tools::ProcessEnvironment;
 
 use crate::{Failure, jaas_file};
 
-/// The grace period for a signal that arrives during startup. A node that finishes starting within it shuts down
+/// How long startup may continue after SIGTERM or Ctrl-C. A node that finishes starting in this time shuts down
 /// cleanly. The wait must be limited, because startup never finishes while the controllers are down.
 const STARTUP_GRACE: Duration = Duration::from_secs(2);
 
@@ -108,7 +108,7 @@ pub fn read(file: Option<&Path>, overrides: &[String]) -> Result<NodeConfig, Fai
 
 /// Builds the configuration from `settings` and the JAAS file, with variables such as `${env:NAME}` replaced.
 pub fn resolve(mut settings: Settings) -> Result<NodeConfig, Failure> {
-    // Replace the variables first: the JAAS file is matched to the listener names, which may come from a variable.
+    // Replace the variables first: JAAS sections are looked up by listener name, which may come from a variable.
     config::resolve_providers(&mut settings, &ProcessEnvironment)?;
     jaas_file::apply(&mut settings).map_err(Failure::InvalidUsage)?;
     Ok(NodeConfig::from_settings(settings)?)

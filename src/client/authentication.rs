@@ -44,6 +44,7 @@ impl fmt::Debug for Login {
 
 /// The client's state during one SASL exchange.
 enum Exchange {
+    /// PLAIN, SCRAM or OAUTHBEARER, whose messages are computed without I/O.
     Pure(SaslClient),
     Kerberos(kerberos::SaslClient),
 }

@@ -58,11 +58,11 @@ impl ChannelBuilder {
             RequestSender { write, metrics: self.metrics.clone() },
             ResponseReceiver { read, response: BytesMut::new(), metrics: self.metrics.clone() },
         );
-        let reauthentication = match &self.login {
+        let reauthenticate_at = match &self.login {
             Some(login) => login.authenticate(host, &requests, &mut responses).await?,
             None => None,
         };
-        Ok((requests, responses, reauthentication))
+        Ok((requests, responses, reauthenticate_at))
     }
 }
 
@@ -76,7 +76,7 @@ impl ReadHalf {
         }
     }
 
-    /// Returns false if the peer has closed the connection, or if unread data is waiting.
+    /// Returns true if the connection is open and has no unread data. The check may discard one unread byte.
     pub(crate) fn is_quiet(&self) -> bool {
         match self {
             Self::Plaintext(half) => {

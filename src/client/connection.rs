@@ -34,8 +34,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to a node, with the encryption and authentication of `channel`. `receive_buffer_bytes` of -1 keeps the
-    /// operating system's default.
+    /// Connects to a node, with the encryption and authentication of `channel`. If `receive_buffer_bytes` is -1, the
+    /// operating system's default is used.
     ///
     /// # Errors
     /// The connection is refused, the TLS handshake or SASL authentication fails, or the deadline passes.
@@ -139,11 +139,11 @@ impl Connection {
         if let Some((login, at)) = self.reauthentication.as_mut().filter(|(_, at)| monotonic() >= *at)
             && self.expected == 0
         {
-            let authenticated = login.authenticate(&self.host, &self.requests, &mut self.responses);
+            let authentication = login.authenticate(&self.host, &self.requests, &mut self.responses);
             let next = match idle_timeout {
-                None => authenticated.await?,
+                None => authentication.await?,
                 Some(limit) => {
-                    host::task::timeout(limit, authenticated).await.map_err(|_| io::ErrorKind::TimedOut)??
+                    host::task::timeout(limit, authentication).await.map_err(|_| io::ErrorKind::TimedOut)??
                 }
             };
             // Schedule the next re-authentication, unless the new session never expires.

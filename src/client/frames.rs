@@ -130,7 +130,7 @@ impl ResponseReceiver {
         self.fill(PREFIX, idle_timeout).await?;
         let length = self.response.first_chunk().map_or(0, |length| i32::from_be_bytes(*length));
         let length = usize::try_from(length).map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidData, format!("a response announces a length of {length} bytes"))
+            io::Error::new(io::ErrorKind::InvalidData, format!("a response has a negative length prefix: {length}"))
         })?;
         self.fill(PREFIX + length, idle_timeout).await?;
         if let Some(metrics) = &self.metrics {
@@ -148,19 +148,19 @@ impl ResponseReceiver {
     /// Reads until the buffer holds `length` bytes of the next response. Never reads beyond that.
     async fn fill(&mut self, length: usize, idle_timeout: Option<Duration>) -> io::Result<()> {
         while self.response.len() < length {
-            let (len, missing) = (self.response.len(), length - self.response.len());
-            if len == self.response.capacity() {
-                self.response.reserve(len.max(INITIAL_BUFFER).min(missing));
+            let (received, missing) = (self.response.len(), length - self.response.len());
+            if received == self.response.capacity() {
+                self.response.reserve(received.max(INITIAL_BUFFER).min(missing));
             }
             let mut room = (&mut self.response).limit(missing);
             let read = self.read.read(&mut room);
-            let read = match idle_timeout {
+            let bytes_read = match idle_timeout {
                 None => read.await?,
                 Some(idle_timeout) => {
                     host::task::timeout(idle_timeout, read).await.map_err(|_| io::ErrorKind::TimedOut)??
                 }
             };
-            if read == 0 {
+            if bytes_read == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }

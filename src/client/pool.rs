@@ -12,8 +12,8 @@ use crate::{ChannelBuilder, Connection};
 
 /// The maximum number of idle connections to one node.
 pub(crate) const MAX_IDLE: usize = 8;
-/// How long an idle connection remains reusable: the default `connections.max.idle.ms` of Kafka's clients. Brokers
-/// close idle connections after 10 minutes.
+/// How long an idle connection remains reusable: the default `connections.max.idle.ms` of Kafka's clients. This is
+/// shorter than the 10 minutes after which brokers close idle connections by default.
 pub(crate) const MAX_IDLE_TIME: Duration = Duration::from_secs(9 * 60);
 
 /// A pool of connections. An idle connection is reused for the next request to its node, unless the node's address has

@@ -20,7 +20,7 @@ struct Peer {
     address: Address,
 }
 
-/// The peer's side of a connection.
+/// The peer's side of a connection. It reuses the client's types, so requests arrive on a `ResponseReceiver`.
 struct PeerConnection {
     requests: ResponseReceiver,
     responses: RequestSender,

@@ -80,7 +80,7 @@ impl TokenLogin {
                 info!(seconds = (token.expires_at_ms - now.0) / 1_000, "this node has a new OAUTHBEARER token");
                 return Ok(self.current.lock().insert((token, refresh_at_ms)).0.value.clone());
             }
-            Ok(_) => "it has expired".to_owned(),
+            Ok(_) => "the retrieved token has already expired".to_owned(),
             Err(reason) => reason,
         };
         let now = host::clock::now();
@@ -119,9 +119,9 @@ mod tests {
         let path = dir.path().join("token");
         let rules = RefreshRules { window_factor: 0.0, window_jitter: 0.0, min_period_seconds: 0, buffer_seconds: 0 };
         let login = Arc::new(TokenLogin::new(TokenSource::File(path.display().to_string()), rules));
-        let token = |seconds: i64| {
+        let token = |issued_in_seconds: i64| {
             let options = [("unsecuredLoginStringClaim_sub".to_owned(), "node".to_owned())];
-            let issued_at = Timestamp(host::clock::now().0 + seconds * 1_000);
+            let issued_at = Timestamp(host::clock::now().0 + issued_in_seconds * 1_000);
             UnsecuredTokens::new(&options.into()).unwrap().token(issued_at)
         };
         assert!(login.token().await.is_err(), "a missing token file should be an error");

@@ -10,7 +10,7 @@ use crate::node::METRICS_LISTENER;
 const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 
-/// A host name or IP address, not resolved, and a port.
+/// A host and a port. Host names are not resolved.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPort {
     /// A name or an IP address; IPv6 without brackets.
@@ -91,15 +91,15 @@ pub fn metrics_listener(value: &str) -> Result<HostPort, ConfigError> {
     parsed.ok_or_else(|| ConfigError::Rule(format!("{METRICS_LISTENER}: {value} is neither HOST:PORT nor a port")))
 }
 
-/// Splits an address into host and port (`Utils.getHost`, `Utils.getPort`): an optional scheme, a host in optional
-/// brackets, and the digits after the last colon.
+/// Splits an address into host and port (`Utils.getHost`, `Utils.getPort`). Drops a leading `scheme://` and brackets
+/// around the host. The port is the digits after the last colon.
 fn split(address: &str) -> Option<(String, &str)> {
     let rest = address.rsplit_once("://").map_or(address, |(_, rest)| rest);
     let (host, port) = rest.rsplit_once(':')?;
     let host = host.strip_prefix('[').unwrap_or(host);
     let host = host.strip_suffix(']').unwrap_or(host);
-    let digits = !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit());
-    (valid_host(host) && digits).then(|| (host.to_owned(), port))
+    let port_is_numeric = !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit());
+    (valid_host(host) && port_is_numeric).then(|| (host.to_owned(), port))
 }
 
 /// Returns whether the host has only characters that host names and IP addresses may have (`Utils.validHostPattern`).

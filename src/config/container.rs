@@ -78,7 +78,7 @@ fn replace_zookeeper(settings: &mut Settings) -> Result<(), ConfigError> {
     let address = settings.remove("zookeeper.connect").unwrap_or_default();
     if !["localhost", "127.0.0.1"].contains(&address.split(':').next().unwrap_or_default()) {
         return Err(ConfigError::Rule(format!(
-            "ZooKeeper at {address} is not supported, as in Apache Kafka 4: set process.roles (KAFKA_PROCESS_ROLES), \
+            "ZooKeeper at {address} is not supported (Kafka 4 removed it): set process.roles (KAFKA_PROCESS_ROLES), \
              node.id and controller.quorum.voters instead"
         )));
     }

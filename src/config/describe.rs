@@ -94,8 +94,10 @@ pub enum Resource<'a> {
 }
 
 /// Returns all configs of a resource, as they apply on this node. The caller removes configs, synonyms and
-/// documentation that were not requested. Another version of Apache Kafka may have stored overrides that are invalid
-/// here. These are shown as written, so that the operator can correct them.
+/// documentation that were not requested.
+///
+/// Invalid overrides are shown as written, so that the operator can correct them. They may come from a version of
+/// Apache Kafka with different validation rules.
 ///
 /// # Errors
 /// [`ConfigError`] if a value that the resource inherits from the broker is invalid for the resource.
@@ -107,18 +109,18 @@ pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<Describ
             let resolved = resolve_topic(node, &valid_overrides(Scope::Topic, own))?;
             Ok(listed(Scope::Topic, own, &resolved, |key, value| {
                 let first = topic_synonyms(key.name).first().map(|(name, _)| *name);
-                let below = first.map_or_else(Vec::new, |name| synonyms(node, name, key.is_sensitive()));
-                with_own_synonym(own, key, value, ConfigSource::Topic, below)
+                let inherited = first.map_or_else(Vec::new, |name| synonyms(node, name, key.is_sensitive()));
+                with_own_synonym(own, key, value, ConfigSource::Topic, inherited)
             }))
         }
         Resource::Group(own) => {
             let resolved = resolve_group(node, &valid_overrides(Scope::Group, own))?;
             Ok(listed(Scope::Group, own, &resolved, |key, value| {
-                let below = match group_synonym(key.name) {
+                let inherited = match group_synonym(key.name) {
                     Some(name) => synonyms(node, name, key.is_sensitive()),
                     None => default_synonym(key).into_iter().collect(),
                 };
-                with_own_synonym(own, key, value, ConfigSource::Group, below)
+                with_own_synonym(own, key, value, ConfigSource::Group, inherited)
             }))
         }
         Resource::ClientMetrics(own) => {
@@ -143,13 +145,13 @@ pub fn describe_new_topic(node: &NodeConfig, overrides: &Settings) -> Vec<Descri
     let mut all: Vec<&Key> = keys(Scope::Topic).filter(|k| !k.internal || overrides.contains_key(k.name)).collect();
     all.sort_by_key(|key| key.name);
     let layers = &node.layers;
-    let places = [
+    let sources = [
         (&*layers.broker, ConfigSource::DynamicBroker),
         (&*layers.cluster, ConfigSource::DynamicDefaultBroker),
         (&*layers.file, ConfigSource::StaticBroker),
     ];
     let from_broker = |key: &Key| {
-        places.iter().find_map(|(settings, source)| {
+        sources.iter().find_map(|(settings, source)| {
             topic_synonyms(key.name).iter().find_map(|(name, factor)| {
                 let text = settings.get(*name)?;
                 let converted =
@@ -191,11 +193,11 @@ fn listed(
     synonyms: impl Fn(&'static Key, Option<&String>) -> Vec<Synonym>,
 ) -> Vec<DescribedConfig> {
     let all: Vec<&'static Key> = keys(scope).collect();
-    let (mut internal, mut shown): (Vec<_>, Vec<_>) = all.into_iter().partition(|key| key.internal);
+    let (mut internal, mut public): (Vec<_>, Vec<_>) = all.into_iter().partition(|key| key.internal);
     internal.retain(|key| own.contains_key(key.name));
     order::java_map_copied(&mut internal, own.len(), |key| key.name);
-    let total = shown.len();
-    order::java_map_filled(&mut shown, total, |key| key.name);
+    let total = public.len();
+    order::java_map_filled(&mut public, total, |key| key.name);
     let describe = |key: &'static Key| {
         let invalid = own.get(key.name).filter(|text| key.parse(text).is_err());
         let value = invalid.cloned().or_else(|| resolved.value(key.name).map(|v| v.to_string()));
@@ -203,7 +205,7 @@ fn listed(
         let source = synonyms.first().map_or(ConfigSource::Default, |s| s.source);
         entry(key, value, source, synonyms)
     };
-    internal.into_iter().chain(shown).map(describe).collect()
+    internal.into_iter().chain(public).map(describe).collect()
 }
 
 fn with_own_synonym(
@@ -211,14 +213,14 @@ fn with_own_synonym(
     key: &Key,
     value: Option<&String>,
     source: ConfigSource,
-    below: Vec<Synonym>,
+    inherited: Vec<Synonym>,
 ) -> Vec<Synonym> {
-    let mine = own.contains_key(key.name).then(|| Synonym {
+    let own_synonym = own.contains_key(key.name).then(|| Synonym {
         name: key.name.to_owned(),
         value: value.filter(|_| !key.is_sensitive()).cloned(),
         source,
     });
-    mine.into_iter().chain(below).collect()
+    own_synonym.into_iter().chain(inherited).collect()
 }
 
 fn default_synonym(key: &Key) -> Option<Synonym> {
@@ -281,13 +283,13 @@ fn broker_entry(node: &NodeConfig, name: &str, value: Option<String>, all: bool)
     }
 }
 
-/// Describes this node: first the raw values of all undocumented keys that are set, then every documented key with its
-/// typed value.
+/// Describes this node: first the raw values of extra settings (e.g. unknown, internal or listener-prefixed keys),
+/// then every public broker key with its typed value.
 fn describe_broker(node: &NodeConfig) -> Vec<DescribedConfig> {
     let raw = node.settings();
-    let documented = |name: &str| keys(Scope::Broker).any(|key| key.name == name && !key.internal);
+    let is_public = |name: &str| keys(Scope::Broker).any(|key| key.name == name && !key.internal);
     let mut extra: Vec<(&str, Option<String>)> =
-        raw.iter().filter(|(name, _)| !documented(name)).map(|(n, v)| (n.as_str(), Some(v.clone()))).collect();
+        raw.iter().filter(|(name, _)| !is_public(name)).map(|(n, v)| (n.as_str(), Some(v.clone()))).collect();
     // Sort twice to reproduce Kafka's order. Kafka merges the settings in a Scala map and copies that into a Java map,
     // so names in the same Java bucket keep their Scala order.
     order::scala_map(&mut extra, raw.len(), |(name, _)| name);

@@ -10,7 +10,7 @@ pub enum ConfigError {
     Invalid {
         /// The key as written.
         key: String,
-        /// The value as written, or in its typed form if it could be parsed.
+        /// The parsed value, or the original text if it could not be parsed.
         value: String,
         /// The reason, such as the valid values.
         why: String,

@@ -123,7 +123,7 @@ pub struct Key {
     pub importance: Importance,
     /// The update mode.
     pub update: Update,
-    /// True if the key is undocumented. DescribeConfigs returns such a key only if it is set.
+    /// True for an internal key (`ConfigDef.defineInternal`). DescribeConfigs returns such a key only if it is set.
     pub internal: bool,
     /// The documentation, one or two sentences.
     pub doc: &'static str,

@@ -9,7 +9,7 @@ use crate::synonyms::{broker_synonyms, listener_base, listener_key};
 use crate::value::FromValue;
 use crate::{ConfigError, Default, Key, Scope, Update, Value, key, keys};
 
-/// Settings as they were written, by name.
+/// Unparsed setting values, by name.
 pub type Settings = BTreeMap<String, String>;
 
 /// The settings of a broker by source. Cheap to clone.
@@ -96,8 +96,9 @@ impl Misplaced {
             if DYNAMIC_SECURITY.contains(&name) {
                 found.without_listener.push(name.to_owned());
             }
-            let of_listener = listener_base(name).is_some_and(|base| !CLUSTER_LEVEL_LISTENER.contains(&base));
-            if !per_broker && (of_listener || known.is_some_and(|key| key.update == Update::PerBroker)) {
+            let is_per_broker_listener_key =
+                listener_base(name).is_some_and(|base| !CLUSTER_LEVEL_LISTENER.contains(&base));
+            if !per_broker && (is_per_broker_listener_key || known.is_some_and(|key| key.update == Update::PerBroker)) {
                 found.per_broker.push(name.to_owned());
             }
         }

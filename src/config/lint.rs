@@ -110,12 +110,13 @@ const NO_JAVA: &str = "Java classes cannot be loaded";
 const NO_JSSE: &str = "TLS does not use Java's security providers";
 const NO_RENEWAL: &str = "tickets are managed by the Kerberos library";
 const FIXED_TIME: &str = "this timeout or delay is not configurable";
-const NO_PURGING: &str = "there are no purgatories to purge";
+const NO_PURGING: &str = "the purging of purgatories is not configurable";
 const NO_LINGER: &str = "records are appended immediately";
 const FOR_TESTS: &str = "it exists for Apache Kafka's own tests";
 const NO_TIERS: &str = "tiered storage is not supported";
 
-/// Checks the settings of a file. Findings are in file order, except that those involving several keys come last.
+/// Checks the settings of a file. Returns any config provider error first, then the findings for each line in file
+/// order, then any error in the configuration as a whole.
 pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Finding> {
     let mut settings: Settings = pairs.iter().cloned().collect();
     let mut findings = Vec::new();
@@ -143,7 +144,7 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
         } else if NodeConfig::is_unknown(name) {
             let message = match hint(name) {
                 Hint::Similar(similar) => format!("unknown; did you mean {similar}?"),
-                Hint::Newer => "it is from a newer Apache Kafka".to_owned(),
+                Hint::Newer => "this key is from a newer Apache Kafka".to_owned(),
                 Hint::None => "unknown".to_owned(),
             };
             add(FindingKind::Unknown, Some(name), message);
@@ -165,6 +166,6 @@ pub fn lint(pairs: &[(String, String)], environment: &dyn Environment) -> Vec<Fi
 
 /// Returns the explanation that `table` lists for a key. Table entries that end with a dot match as prefixes.
 fn find(table: &[(&str, &'static str)], name: &str) -> Option<&'static str> {
-    let is_it = |entry: &str| name == entry || (entry.ends_with('.') && name.starts_with(entry));
-    table.iter().find(|(entry, _)| is_it(entry)).map(|(_, reason)| *reason)
+    let matches_name = |entry: &str| name == entry || (entry.ends_with('.') && name.starts_with(entry));
+    table.iter().find(|(entry, _)| matches_name(entry)).map(|(_, reason)| *reason)
 }

@@ -51,8 +51,8 @@ impl Listeners {
         let protocols = protocols(r)?;
         let controller_names: Vec<String> = r.list("controller.listener.names").to_vec();
         let all = endpoints(r.list("listeners"), &protocols, true)?;
-        let given = r.value("advertised.listeners").and_then(|v| v.as_list());
-        let configured = given.map(|entries| endpoints(entries, &protocols, false)).transpose()?;
+        let advertised_entries = r.value("advertised.listeners").and_then(|v| v.as_list());
+        let configured = advertised_entries.map(|entries| endpoints(entries, &protocols, false)).transpose()?;
         let is_controller = |l: &&Listener| controller_names.contains(&l.name);
         let advertised = configured.as_ref().unwrap_or(&all).iter().filter(|l| !is_controller(l)).cloned().collect();
         let advertised_controller =
@@ -151,10 +151,10 @@ fn endpoints(
 fn check_ports(listeners: &[Listener], shown: &str) -> Result<(), String> {
     let ip = |l: &Listener| l.host.as_deref().and_then(|host| host.parse::<IpAddr>().ok());
     for one in listeners.iter().filter(|l| l.port != 0) {
-        let same: Vec<&Listener> = listeners.iter().filter(|l| l.port == one.port).collect();
-        let addresses: Vec<IpAddr> = same.iter().filter_map(|l| ip(l)).collect();
+        let same_port: Vec<&Listener> = listeners.iter().filter(|l| l.port == one.port).collect();
+        let addresses: Vec<IpAddr> = same_port.iter().filter_map(|l| ip(l)).collect();
         let port = one.port;
-        match (same.len() - addresses.len(), addresses.as_slice()) {
+        match (same_port.len() - addresses.len(), addresses.as_slice()) {
             (2.., _) => return Err(format!("Each listener must have a different port, listeners: {shown}")),
             (0, [one, other]) if one.is_ipv4() != other.is_ipv4() => {}
             (_, [_, _]) => {
@@ -203,12 +203,12 @@ fn advertised_controllers(
     advertised: &[Listener],
     all: &[Listener],
 ) -> Result<Vec<Listener>, ConfigError> {
-    let me = r.long("node.id");
-    let mut voter: Option<HostPort> = None;
+    let node_id = r.long("node.id");
+    let mut own_address: Option<HostPort> = None;
     for entry in r.list("controller.quorum.voters") {
-        let found = address::Voter::parse(entry)?;
-        if Some(i64::from(found.id)) == me {
-            voter = Some(found.address);
+        let voter = address::Voter::parse(entry)?;
+        if Some(i64::from(voter.id)) == node_id {
+            own_address = Some(voter.address);
         }
     }
     let mut found = Vec::new();
@@ -224,9 +224,9 @@ fn advertised_controllers(
             // A wildcard cannot be advertised. For the first controller listener, use this node's address in
             // `controller.quorum.voters`, if it is listed. Otherwise leave the host unset, which advertises the
             // machine's host name.
-            let known = voter.clone().filter(|_| at == 0);
-            listener.port = known.as_ref().map_or(listener.port, |address| address.port);
-            listener.host = known.map(|address| address.host);
+            let voter_address = own_address.clone().filter(|_| at == 0);
+            listener.port = voter_address.as_ref().map_or(listener.port, |address| address.port);
+            listener.host = voter_address.map(|address| address.host);
         }
         found.push(listener);
     }
@@ -238,6 +238,7 @@ pub(crate) fn ip_overrides(r: &Resolved) -> Result<BTreeMap<String, i32>, Config
     const KEY: &str = "max.connections.per.ip.overrides";
     let mut map = BTreeMap::new();
     for (host, limit) in csv_map(KEY, r.text(KEY).unwrap_or_default())? {
+        // The error mimics the message of Java's `NumberFormatException`.
         let limit = limit.parse().map_err(|_| ConfigError::Rule(format!("For input string: \"{limit}\"")))?;
         map.insert(host, limit);
     }

@@ -113,8 +113,8 @@ impl NodeConfig {
     /// [`ConfigError`] if the syntax is invalid.
     pub fn settings_of(text: &str, overrides: &[String]) -> Result<Settings, ConfigError> {
         let mut settings: Settings = parse_properties(text)?.into_iter().collect();
-        for text in overrides {
-            settings.extend([parse_override(text)?]);
+        for key_value in overrides {
+            settings.extend([parse_override(key_value)?]);
         }
         Ok(settings)
     }
@@ -135,8 +135,8 @@ impl NodeConfig {
     /// [`ConfigError`] if the static configuration is invalid by itself.
     pub fn with_dynamic(&self, cluster: &Settings, broker: &Settings) -> Result<(Self, Vec<String>), ConfigError> {
         let (cluster, mut ignored) = usable(cluster, false);
-        let (broker, also) = usable(broker, true);
-        ignored.extend(also);
+        let (broker, ignored_per_broker) = usable(broker, true);
+        ignored.extend(ignored_per_broker);
         let mut layers = Layers { file: self.layers.file.clone(), ..Layers::default() };
         let defaults = cluster.iter().map(|(name, value)| Dynamic { name, value, per_broker: false });
         let own = broker.iter().map(|(name, value)| Dynamic { name, value, per_broker: true });
@@ -147,6 +147,8 @@ impl NodeConfig {
         Ok((Self::from_layers(layers, true)?, ignored))
     }
 
+    /// Builds and validates a configuration. If `clamped` is true, dynamic values of `group.*.assignment.interval.ms`
+    /// that are out of bounds are clamped instead of rejected.
     pub(crate) fn from_layers(layers: Layers, clamped: bool) -> Result<Self, ConfigError> {
         let resolved = Arc::new(Resolved::new(Scope::Broker, layers.effective(clamped))?);
         let r = &*resolved;
@@ -228,8 +230,8 @@ impl NodeConfig {
     /// Returns the unknown keys in the file, each with a hint. Keys with the prefix of a listener or plug-in are not
     /// included.
     pub fn unknown_keys(&self) -> Vec<(String, Hint)> {
-        let file = self.layers.file.keys().filter(|name| Self::is_unknown(name));
-        file.map(|name| (name.clone(), hint(name))).collect()
+        let unknown = self.layers.file.keys().filter(|name| Self::is_unknown(name));
+        unknown.map(|name| (name.clone(), hint(name))).collect()
     }
 
     /// Returns true if the key is neither Kafka's nor Ottla's, and has no listener or plug-in prefix.

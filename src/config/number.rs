@@ -1,8 +1,8 @@
 //! Parses and formats numbers as Java does. The exact format matters: Kafka's tools print config values, and tests
 //! compare them as text.
 
-/// Formats a number as `Double.toString` does: always with a decimal point, in scientific notation below 1e-3 and from
-/// 1e7 on.
+/// Formats a number as `Double.toString` does: always with a decimal point, and in scientific notation unless its
+/// magnitude is zero or in `1e-3..1e7`.
 pub fn java_double(n: f64) -> String {
     if n.is_nan() {
         return "NaN".into();
@@ -10,8 +10,8 @@ pub fn java_double(n: f64) -> String {
     if n.is_infinite() {
         return if n > 0.0 { "Infinity".into() } else { "-Infinity".into() };
     }
-    let size = n.abs();
-    if size == 0.0 || (1e-3..1e7).contains(&size) {
+    let magnitude = n.abs();
+    if magnitude == 0.0 || (1e-3..1e7).contains(&magnitude) {
         return format!("{n:?}");
     }
     let text = format!("{n:e}");

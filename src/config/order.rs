@@ -16,24 +16,24 @@ fn sort_by_bucket<T>(items: &mut [T], buckets: usize, name: impl Fn(&T) -> &str)
 
 /// Sorts items in the order of a `java.util.HashMap` that was filled one entry at a time. Such a map doubles its
 /// buckets when it is more than three quarters full.
-pub(crate) fn java_map_filled<T>(items: &mut [T], total: usize, name: impl Fn(&T) -> &str) {
+pub(crate) fn java_map_filled<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
     let mut buckets = 16;
-    while total * 4 > buckets * 3 {
+    while map_size * 4 > buckets * 3 {
         buckets *= 2;
     }
     sort_by_bucket(items, buckets, name);
 }
 
 /// Sorts items in the order of a `java.util.HashMap` that was filled by a single `putAll`.
-pub(crate) fn java_map_copied<T>(items: &mut [T], total: usize, name: impl Fn(&T) -> &str) {
-    sort_by_bucket(items, (total * 4 / 3 + 1).next_power_of_two(), name);
+pub(crate) fn java_map_copied<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
+    sort_by_bucket(items, (map_size * 4 / 3 + 1).next_power_of_two(), name);
 }
 
 /// Sorts items in the order of a `scala.collection.mutable.HashMap`, which resizes one entry earlier than Java's map
 /// and sorts each bucket by hash.
-pub(crate) fn scala_map<T>(items: &mut [T], total: usize, name: impl Fn(&T) -> &str) {
+pub(crate) fn scala_map<T>(items: &mut [T], map_size: usize, name: impl Fn(&T) -> &str) {
     let mut buckets = 16;
-    while total >= buckets * 3 / 4 {
+    while map_size >= buckets * 3 / 4 {
         buckets *= 2;
     }
     items.sort_by_key(|item| hash(name(item)) as i32);

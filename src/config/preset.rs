@@ -1,4 +1,4 @@
-//! The default settings for a node that is started without a configuration file, in a container or directly.
+//! The default settings for a node that is started without a configuration file, inside or outside a container.
 
 use crate::Settings;
 

@@ -18,24 +18,24 @@ pub fn decode_properties(bytes: &[u8]) -> String {
 /// Returns the logical lines: without blank lines, comments and leading white space, and with continued lines joined.
 fn logical_lines(text: &str) -> Vec<String> {
     let mut lines = Vec::new();
-    let mut open: Option<String> = None;
-    for natural in text.replace("\r\n", "\n").split(['\n', '\r']) {
-        let line = natural.trim_start_matches([' ', '\t', '\x0c']);
-        if open.is_none() && (line.is_empty() || line.starts_with(['#', '!'])) {
+    let mut unfinished: Option<String> = None;
+    for physical_line in text.replace("\r\n", "\n").split(['\n', '\r']) {
+        let line = physical_line.trim_start_matches([' ', '\t', '\x0c']);
+        if unfinished.is_none() && (line.is_empty() || line.starts_with(['#', '!'])) {
             continue;
         }
-        let slashes = line.bytes().rev().take_while(|b| *b == b'\\').count();
-        let continues = slashes % 2 == 1;
+        let backslashes = line.bytes().rev().take_while(|b| *b == b'\\').count();
+        let continues = backslashes % 2 == 1;
         let kept = if continues { line.get(..line.len() - 1).unwrap_or_default() } else { line };
-        let mut whole = open.take().unwrap_or_default();
+        let mut whole = unfinished.take().unwrap_or_default();
         whole.push_str(kept);
         if continues {
-            open = Some(whole);
+            unfinished = Some(whole);
         } else if !whole.is_empty() {
             lines.push(whole);
         }
     }
-    lines.extend(open.filter(|line| !line.is_empty()));
+    lines.extend(unfinished.filter(|line| !line.is_empty()));
     lines
 }
 

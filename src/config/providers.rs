@@ -84,19 +84,22 @@ fn providers(settings: &Settings) -> Result<BTreeMap<String, Provider>, ConfigEr
     };
     let mut providers = BTreeMap::new();
     for name in list(settings.get(PROVIDERS)) {
-        let of = |what: &str| settings.get(&format!("{PROVIDERS}.{name}.{what}"));
-        let class = of("class").map(String::as_str).unwrap_or_default();
+        let setting = |what: &str| settings.get(&format!("{PROVIDERS}.{name}.{what}"));
+        let class = setting("class").map(String::as_str).unwrap_or_default();
         let rule = |why: String| ConfigError::Rule(format!("{PROVIDERS}.{name}.{why}"));
         let provider = match class.strip_prefix(PACKAGE) {
             Some("EnvVarConfigProvider") => {
-                let pattern = of("param.allowlist.pattern").map(|it| Regex::new(&format!("^(?:{it})$"))).transpose();
+                let pattern =
+                    setting("param.allowlist.pattern").map(|it| Regex::new(&format!("^(?:{it})$"))).transpose();
                 Provider::Env(pattern.map_err(|error| rule(format!("param.allowlist.pattern: {error}")))?)
             }
-            Some("FileConfigProvider") => Provider::File(list(of("param.allowed.paths"))),
-            Some("DirectoryConfigProvider") => Provider::Directory(list(of("param.allowed.paths"))),
+            Some("FileConfigProvider") => Provider::File(list(setting("param.allowed.paths"))),
+            Some("DirectoryConfigProvider") => Provider::Directory(list(setting("param.allowed.paths"))),
             _ => {
                 let known = "EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider";
-                return Err(rule(format!("class={class} is not supported; only {known} of {PACKAGE} are")));
+                return Err(rule(format!(
+                    "class={class} is not supported; use one of {known}, prefixed with {PACKAGE}"
+                )));
             }
         };
         providers.insert(name, provider);
@@ -117,9 +120,9 @@ fn resolve(
         match variable.split_once(':') {
             // Leave a `${...}` without a provider name unchanged: it may be part of a regular expression.
             None => resolved.push_str(&format!("${{{variable}}}")),
-            Some((name, of)) => {
+            Some((name, reference)) => {
                 let provider = providers.get(name).ok_or(format!("{PROVIDERS} has no provider {name:?}"))?;
-                resolved.push_str(&provider.value(of, environment)?);
+                resolved.push_str(&provider.value(reference, environment)?);
             }
         }
         rest = after_variable;
@@ -128,14 +131,14 @@ fn resolve(
 }
 
 impl Provider {
-    /// Looks up a variable. The argument `of` has the form `key` or `path:key`.
-    fn value(&self, of: &str, environment: &dyn Environment) -> Result<String, String> {
-        let (path, key) = of.split_once(':').unwrap_or(("", of));
+    /// Looks up a variable. The argument `reference` has the form `key` or `path:key`.
+    fn value(&self, reference: &str, environment: &dyn Environment) -> Result<String, String> {
+        let (path, key) = reference.split_once(':').unwrap_or(("", reference));
         match self {
             Self::Env(allowed) => {
-                let may = path.is_empty() && allowed.as_ref().is_none_or(|pattern| pattern.is_match(key));
-                let value = environment.variable(key).filter(|_| may);
-                value.ok_or(format!("the environment variable {of:?} is not set or not allowed"))
+                let is_allowed = path.is_empty() && allowed.as_ref().is_none_or(|pattern| pattern.is_match(key));
+                let value = environment.variable(key).filter(|_| is_allowed);
+                value.ok_or(format!("the environment variable {reference:?} is not set or not allowed"))
             }
             Self::File(allowed) => {
                 check(path, allowed)?;
@@ -157,11 +160,11 @@ impl Provider {
 
 /// Rejects paths outside the allowed directories. An empty list allows every path (`AllowedPaths`).
 fn check(path: &str, allowed: &[String]) -> Result<(), String> {
-    let leaves = path.split('/').any(|part| part == "..");
+    let has_dot_dot = path.split('/').any(|part| part == "..");
     let lies_in = |folder: &String| {
         path.strip_prefix(folder.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
-    match allowed.is_empty() || !leaves && allowed.iter().any(lies_in) {
+    match allowed.is_empty() || !has_dot_dot && allowed.iter().any(lies_in) {
         true => Ok(()),
         false => Err(format!("{path} is not among the allowed paths")),
     }
@@ -202,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_are_replaced_once() {
+    fn variables_are_replaced_but_not_recursively() {
         for (value, expected) in [
             ("${env:DATA_DIR}/a,b", "/data/${env:DATA_DIR}/a,b"),
             ("PLAINTEXT://:${file:/run/secrets/all.properties:port}", "PLAINTEXT://:9094"),
@@ -220,10 +223,11 @@ mod tests {
         file.insert("config.providers.dir.class".to_owned(), format!("{PACKAGE}DirectoryConfigProvider"));
         let node = NodeConfig::from_settings(file).unwrap();
         let keys = ["listener.name.x.ssl.key.password", "listener.name.x.ssl.keystore.type", "log.retention.ms"];
-        let mut own = Settings::from(keys.map(|key| (key.to_owned(), "${dir:/run/secrets:password}".to_owned())));
-        let errors = resolve_dynamic(&node, &mut own, &FakeEnvironment);
+        let mut per_broker =
+            Settings::from(keys.map(|key| (key.to_owned(), "${dir:/run/secrets:password}".to_owned())));
+        let errors = resolve_dynamic(&node, &mut per_broker, &FakeEnvironment);
         assert_eq!(errors.len(), 2);
-        let (node, _) = node.with_dynamic(&Settings::new(), &own).unwrap();
+        let (node, _) = node.with_dynamic(&Settings::new(), &per_broker).unwrap();
         assert_eq!(node.listener_value("X", "ssl.key.password").and_then(crate::Value::as_str), Some("se:cret"));
         let described = crate::describe(&node, crate::Resource::Broker).unwrap();
         assert!(!format!("{errors:?} {described:?}").contains("se:cret"));
@@ -239,7 +243,7 @@ mod tests {
 
     #[test]
     fn missing_and_forbidden_values_are_errors() {
-        for (value, more, named) in [
+        for (value, more, expected) in [
             ("${env:NOTHING}", &[][..], "x=${env:NOTHING}: the environment variable \"NOTHING\" is not set"),
             ("${vault:a:b}", &[], "has no provider \"vault\""),
             ("${env:DATA_DIR}", &[("config.providers.env.param.allowlist.pattern", "DATA")], "not allowed"),
@@ -257,7 +261,7 @@ mod tests {
             ),
         ] {
             let error = resolved(value, more).unwrap_err();
-            assert!(error.contains(named), "{value}: {error}");
+            assert!(error.contains(expected), "{value}: {error}");
         }
     }
 }

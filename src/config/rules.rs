@@ -63,10 +63,10 @@ fn groups(r: &Resolved) -> Result<(), ConfigError> {
         }
         compare(r, &key("heartbeat.interval.ms"), "<", &key("session.timeout.ms"))?;
         if kind == "share" {
-            let assignors = r.list("group.share.assignors").len();
-            if assignors != 1 {
+            let count = r.list("group.share.assignors").len();
+            if count != 1 {
                 return Err(Rule(format!(
-                    "group.share.assignors must contain exactly one assignor, but found {assignors}"
+                    "group.share.assignors must contain exactly one assignor, but found {count}"
                 )));
             }
         }
@@ -135,8 +135,8 @@ fn logs(node: &NodeConfig, r: &Resolved) -> Result<(), ConfigError> {
         "At least one log directory must be defined via log.dirs or log.dir.".into()
     })?;
     let threads = i64::from(node.logs.cleaner_threads);
-    let buffer = node.logs.cleaner_dedupe_buffer_size.checked_div(threads);
-    require(buffer.is_none_or(|bytes| bytes > 1024 * 1024), || {
+    let buffer_per_thread = node.logs.cleaner_dedupe_buffer_size.checked_div(threads);
+    require(buffer_per_thread.is_none_or(|bytes| bytes > 1024 * 1024), || {
         "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.".into()
     })?;
     let wait = node.replication.fetch_wait_max_ms;
@@ -155,7 +155,7 @@ fn roles(node: &NodeConfig) -> Result<(), ConfigError> {
     let ids: Vec<String> = node.voters.iter().map(|v| v.id.to_string()).collect();
     let (me, voters) = (node.node_id.0, ids.join(", "));
     let is_voter = node.voters.iter().any(|v| v.id == me);
-    let names = &node.listeners.controller_names;
+    let controller_names = &node.listeners.controller_names;
     if node.voters.is_empty() && node.bootstrap_servers.is_empty() {
         return Err(Rule(
             "If using process.roles, either controller.quorum.bootstrap.servers must contain the set of bootstrap controllers or controller.quorum.voters must contain a parseable set of controllers.".into(),
@@ -167,14 +167,14 @@ fn roles(node: &NodeConfig) -> Result<(), ConfigError> {
                 "If process.roles contains just the 'broker' role, the node id {me} must not be included in the set of voters controller.quorum.voters=Set({voters})"
             )
         })?;
-        require(!names.is_empty(), || {
+        require(!controller_names.is_empty(), || {
             "controller.listener.names must contain at least one value when running KRaft with just the broker role"
                 .into()
         })?;
         require(node.listeners.controller().next().is_none(), || {
             "controller.listener.names must not contain a value appearing in the 'listeners' configuration when running KRaft with just the broker role".into()
         })?;
-        for name in names.iter().map(|n| n.to_uppercase()) {
+        for name in controller_names.iter().map(|n| n.to_uppercase()) {
             if !node.listeners.protocols.contains_key(&name) {
                 return Err(Rule(format!(
                     "Controller listener with name {name} defined in controller.listener.names not found in listener.security.protocol.map  (an explicit security mapping for each controller listener is required if listener.security.protocol.map is non-empty, or if there are security protocols other than PLAINTEXT in use)"
@@ -191,7 +191,7 @@ fn roles(node: &NodeConfig) -> Result<(), ConfigError> {
             "The listeners config must only contain KRaft controller listeners from controller.listener.names when process.roles=controller".into()
         })?;
         let explicit = node.value("inter.broker.listener.name").is_some();
-        require(!(explicit && names.contains(&node.listeners.inter_broker)), || {
+        require(!(explicit && controller_names.contains(&node.listeners.inter_broker)), || {
             "controller.listener.names must not contain an explicitly set inter.broker.listener.name configuration value when process.roles=controller'".into()
         })?;
     }
@@ -203,7 +203,7 @@ fn roles(node: &NodeConfig) -> Result<(), ConfigError> {
     require(!node.listeners.advertised_controller.is_empty(), || {
         "controller.listener.names must contain at least one value appearing in the 'listeners' configuration when running the KRaft controller role".into()
     })?;
-    require(names.iter().all(|name| node.listeners.all.iter().any(|l| l.name == *name)), || {
+    require(controller_names.iter().all(|name| node.listeners.all.iter().any(|l| l.name == *name)), || {
         "controller.listener.names must only contain values appearing in the 'listeners' configuration when running the KRaft controller role".into()
     })
 }

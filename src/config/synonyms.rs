@@ -76,6 +76,7 @@ pub fn group_synonym(group_key: &str) -> Option<&'static str> {
 }
 
 /// Returns all keys that can set the broker key `name`, itself included (`DynamicBrokerConfig.brokerConfigSynonyms`).
+/// If `match_listener` is true and `name` has a listener prefix, the result includes the key without that prefix.
 pub(crate) fn broker_synonyms(name: &str, match_listener: bool) -> Vec<String> {
     if let Some(family) = FAMILIES.iter().find(|family| family.contains(&name)) {
         return family.iter().map(|name| (*name).to_owned()).collect();
@@ -85,8 +86,8 @@ pub(crate) fn broker_synonyms(name: &str, match_listener: bool) -> Vec<String> {
     }
     match listener_base(name).filter(|_| match_listener) {
         Some(base) => {
-            let by_mechanism = LISTENER_MECHANISM.iter().find(|m| base.ends_with(*m)).copied();
-            vec![name.to_owned(), by_mechanism.unwrap_or(base).to_owned()]
+            let mechanism_key = LISTENER_MECHANISM.iter().find(|m| base.ends_with(*m)).copied();
+            vec![name.to_owned(), mechanism_key.unwrap_or(base).to_owned()]
         }
         None => vec![name.to_owned()],
     }

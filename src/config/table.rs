@@ -59,7 +59,7 @@ static TOPIC: &[&[Key]] = &[topic::ROWS];
 static GROUP: &[&[Key]] = &[group::ROWS];
 static CLIENT_METRICS: &[&[Key]] = &[client_metrics::ROWS];
 
-/// Returns all keys of a scope, in Kafka's order of declaration, except those of [`dynamic_only`].
+/// Returns all keys of a scope, in Kafka's order of declaration, except the [`dynamic_only`] keys.
 pub fn keys(scope: Scope) -> impl Iterator<Item = &'static Key> {
     let tables: &'static [&'static [Key]] = match scope {
         Scope::Broker => BROKER,
@@ -75,7 +75,7 @@ pub fn dynamic_only() -> impl Iterator<Item = &'static Key> {
     quotas::BROKER_DYNAMIC.iter()
 }
 
-/// Returns the key with this name. Broker keys include those of [`dynamic_only`].
+/// Returns the key with this name. Broker keys include the [`dynamic_only`] keys.
 pub fn key(scope: Scope, name: &str) -> Option<&'static Key> {
     static INDEX: LazyLock<BTreeMap<(Scope, &'static str), &'static Key>> = LazyLock::new(|| {
         [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics]

@@ -48,7 +48,7 @@ impl TopicConfig {
         })
     }
 
-    /// Returns the maximum segment size in bytes; `internal.segment.bytes` has precedence.
+    /// Returns the maximum segment size in bytes: `internal.segment.bytes` if it is set, otherwise `segment.bytes`.
     pub fn segment_size(&self) -> i32 {
         self.internal_segment_bytes.unwrap_or(self.segment_bytes)
     }
@@ -63,7 +63,7 @@ impl TopicConfig {
     }
 }
 
-/// Returns the typed values of a topic: its overrides, and the broker's values for the other keys
+/// Resolves each topic key to its override if there is one, and otherwise to the broker's value
 /// (`KafkaConfig.extractLogConfigMap`).
 pub(crate) fn resolve_topic(node: &NodeConfig, overrides: &Settings) -> Result<Resolved, ConfigError> {
     let mut raw = overrides.clone();

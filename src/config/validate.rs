@@ -43,20 +43,20 @@ fn check_names(scope: Scope, new: &Settings, prefix: &str) -> Result<(), String>
 
 /// Requires the local retention of a topic with remote storage to be at most its total retention. A local retention of
 /// -2 means the same as the total; -1 means unlimited.
-fn check_local_retention(key: &str, local: i64, whole_key: &str, whole: i64) -> Result<(), ConfigError> {
-    if whole < 0 || local == -2 {
+fn check_local_retention(key: &str, local: i64, total_key: &str, total: i64) -> Result<(), ConfigError> {
+    if total < 0 || local == -2 {
         return Ok(());
     }
     match local {
         -1 => Err(ConfigError::invalid(
             key,
             local,
-            format!("Value must not be -1 as {whole_key} value is set as {whole}."),
+            format!("Value must not be -1 as {total_key} value is set as {total}."),
         )),
-        _ if local > whole => Err(ConfigError::invalid(
+        _ if local > total => Err(ConfigError::invalid(
             key,
             local,
-            format!("Value must not be more than {whole_key} property value: {whole}"),
+            format!("Value must not be more than {total_key} property value: {total}"),
         )),
         _ => Ok(()),
     }

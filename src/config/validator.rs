@@ -15,7 +15,7 @@ pub enum Validator {
     OneOf(&'static [&'static str]),
     /// One of these strings, ignoring case.
     OneOfAnyCase(&'static [&'static str]),
-    /// A list without duplicates (`ConfigDef.ValidList`).
+    /// A list (`ConfigDef.ValidList`). Duplicates are removed before validation.
     List {
         /// The valid entries; empty if any entry is valid.
         of: &'static [&'static str],
@@ -209,14 +209,14 @@ fn units(mut text: &str, order: &str) -> bool {
         let (number, unit) = text.split_at(end);
         let Some(unit) = unit.chars().next() else { return false };
         let Some((_, after)) = left.split_once(unit) else { return false };
-        let whole = number.strip_prefix('+').unwrap_or(number);
-        let fine = match whole.split_once('.') {
+        let unsigned = number.strip_prefix('+').unwrap_or(number);
+        let is_valid = match unsigned.split_once('.') {
             Some((int, fraction)) => {
                 unit == 'S' && int.parse::<u64>().is_ok() && fraction.len() <= 9 && !fraction.contains('.')
             }
-            None => whole.parse::<i64>().is_ok() && !whole.starts_with('+'),
+            None => unsigned.parse::<i64>().is_ok() && !unsigned.starts_with('+'),
         };
-        if !fine {
+        if !is_valid {
             return false;
         }
         left = after;

@@ -51,7 +51,7 @@ impl Key {
     fn read(&self, name: &str, text: &str) -> Result<Value, ConfigError> {
         let trimmed = trim(text);
         let not_a_number = || ConfigError::invalid(name, text, format!("Not a number of type {}", self.kind.name()));
-        let whole = |min: i64, max: i64| match trimmed.parse::<i64>() {
+        let integer = |min: i64, max: i64| match trimmed.parse::<i64>() {
             Ok(n) if (min..=max).contains(&n) => Ok(Value::Whole(n)),
             _ => Err(not_a_number()),
         };
@@ -65,9 +65,9 @@ impl Key {
                 Err(ConfigError::invalid(name, text, format!("Class {text} could not be found.")))
             }
             ConfigType::String | ConfigType::Class | ConfigType::Password => Ok(Value::Text(trimmed.to_owned())),
-            ConfigType::Short => whole(i16::MIN.into(), i16::MAX.into()),
-            ConfigType::Int => whole(i32::MIN.into(), i32::MAX.into()),
-            ConfigType::Long => whole(i64::MIN, i64::MAX),
+            ConfigType::Short => integer(i16::MIN.into(), i16::MAX.into()),
+            ConfigType::Int => integer(i32::MIN.into(), i32::MAX.into()),
+            ConfigType::Long => integer(i64::MIN, i64::MAX),
             ConfigType::Double => number::parse_double(trimmed).map(Value::Double).ok_or_else(not_a_number),
             ConfigType::List => Ok(Value::List(self.split(trimmed))),
         }
@@ -77,9 +77,9 @@ impl Key {
         if trimmed.is_empty() {
             return Vec::new();
         }
-        let once = matches!(self.validator, crate::Validator::List { .. });
+        let dedup = matches!(self.validator, crate::Validator::List { .. });
         let mut seen = BTreeSet::new();
-        trimmed.split(',').map(str::trim).filter(|entry| !once || seen.insert(*entry)).map(str::to_owned).collect()
+        trimmed.split(',').map(str::trim).filter(|entry| !dedup || seen.insert(*entry)).map(str::to_owned).collect()
     }
 }
 
@@ -155,7 +155,7 @@ impl std::fmt::Display for Value {
 
 /// A Rust type that a [`Value`] can be converted to, for the fields of a typed configuration.
 pub(crate) trait FromValue: Sized {
-    /// Converts the value; `None` on a type mismatch.
+    /// Converts the value; `None` if it has the wrong type, is out of range, or is null and `Self` is not an `Option`.
     fn from_value(value: Option<&Value>) -> Option<Self>;
 }
 

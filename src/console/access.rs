@@ -1,4 +1,4 @@
-//! The ACLs, and the reasons for the authorizer's decisions.
+//! The Access page: lists the ACLs and explains the authorizer's decisions.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, ListedAcl};
@@ -41,8 +41,8 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
 async fn decision(request: &Request, cluster: Cluster) -> Result<Option<Markup>, Failure> {
     let parameters = ["principal", "operation", "resource"].map(|name| Some((name, request.parameter(name)?)));
     let [Some(principal), Some(operation), Some(resource)] = parameters else { return Ok(None) };
-    let words = ["acl", "why", "--", principal.1, operation.1, resource.1].map(str::to_owned);
-    let report = queries::run(cluster, &words).await?;
+    let args = ["acl", "why", "--", principal.1, operation.1, resource.1].map(str::to_owned);
+    let report = queries::run(cluster, &args).await?;
     let is_allowed = report.json()["is_allowed"] == true;
     Ok(Some(html! {
         p class=(if is_allowed { "good" } else { "bad" }) { (report.text()) }

@@ -10,7 +10,7 @@ use crate::{Failure, required};
 /// The paths of the action pages.
 const PATHS: [&str; 8] = ["/seek", "/abort", "/terminate", "/move", "/drain", "/configure", "/allow", "/revoke"];
 
-/// Returns true if the page at this path accepts POST requests.
+/// Returns true if this is the path of an action page. Action pages accept POST requests.
 pub fn is_at(path: &str) -> bool {
     PATHS.contains(&path)
 }
@@ -171,7 +171,7 @@ fn seek(request: &Request) -> Result<Action, Failure> {
         ("latest", "the latest offset"),
         ("time", "a time, such as 2026-01-31T12:00:00"),
         ("offset", "an offset"),
-        ("shift", "shift by a number of offsets"),
+        ("shift", "the current offset plus or minus a number"),
     ];
     let fields = html! {
         input type="hidden" name="group" value=(group);
@@ -262,7 +262,7 @@ fn configure(request: &Request) -> Result<Action, Failure> {
     let (kind, key) = (required(request, "type")?, required(request, "key")?);
     let name = request.parameter("name").unwrap_or_default();
     let value = request.parameters.iter().find(|(name, _)| name == "value").map(|(_, value)| value);
-    let of = |command: Command| match (kind, name) {
+    let with_resource = |command: Command| match (kind, name) {
         ("broker", "") => command.flag("broker-defaults"),
         _ => command.option(kind, name),
     };
@@ -270,8 +270,10 @@ fn configure(request: &Request) -> Result<Action, Failure> {
         return Err(Failure::NotFound(format!("there are no configurations of type {kind}")));
     }
     let command = match value {
-        _ if request.parameter("unset").is_some() => Some(of(Command::new(["config", "unset"])).argument(key)),
-        Some(value) => Some(of(Command::new(["config", "set"])).argument(&format!("{key}={value}"))),
+        _ if request.parameter("unset").is_some() => {
+            Some(with_resource(Command::new(["config", "unset"])).argument(key))
+        }
+        Some(value) => Some(with_resource(Command::new(["config", "set"])).argument(&format!("{key}={value}"))),
         None => None,
     };
     let fields = html! {

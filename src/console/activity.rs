@@ -38,7 +38,7 @@ pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Markup 
         h2 { "Who writes" }
         @match producers {
             Err(error) => p.quiet { (error) },
-            Ok(producers) if producers.is_empty() => p.quiet { "No writes since the leaders started." },
+            Ok(producers) if producers.is_empty() => p.quiet { "No writes since the partition leaders started." },
             Ok(producers) => (producer_table(&producers)),
         }
     }

@@ -135,8 +135,8 @@ impl<'a> Reader<'a> {
             }
             name => {
                 let named = &self.schema.named;
-                let (found, around) = named.get(&full_name(name, outer)).or_else(|| named.get(name))?;
-                return self.value(found, around, depth);
+                let (definition, enclosing) = named.get(&full_name(name, outer)).or_else(|| named.get(name))?;
+                return self.value(definition, enclosing, depth);
             }
         })
     }
@@ -226,8 +226,8 @@ mod tests {
         assert_eq!(nulls.decode(&[0xfe, 0xff, 0xff, 0xff, 0xff, 0x7f, 0]), None);
         let name = "x".repeat(10_000);
         let item = format!(r#"{{"type": "record", "name": "A", "fields": [{{"name": "{name}", "type": "null"}}]}}"#);
-        let long = Schema::new(&format!(r#"{{"type": "array", "items": {item}}}"#)).unwrap();
-        assert_eq!(long.decode(&[0xd0, 0x0f, 0]), None);
+        let long_field_names = Schema::new(&format!(r#"{{"type": "array", "items": {item}}}"#)).unwrap();
+        assert_eq!(long_field_names.decode(&[0xd0, 0x0f, 0]), None);
         let endless =
             Schema::new(r#"{"type": "record", "name": "A", "fields": [{"name": "a", "type": "A"}]}"#).unwrap();
         assert_eq!(endless.decode(&[]), None);

@@ -36,7 +36,7 @@ pub async fn list(request: &Request, mut cluster: Cluster, changes: Option<&Chan
         (filter)
         (table(&shown))
         p.quiet {
-            "Large changes list only their first partitions. The history starts at the metadata snapshot "
+            "For a large change, only the first partitions are listed. The history starts at the metadata snapshot "
             "that this broker loaded at startup, and keeps the latest 2,000 changes."
         }
     };
@@ -48,19 +48,18 @@ pub fn visible(changes: Option<&Changes>, topics: &BTreeSet<&str>) -> Vec<Visibl
     let all = changes.map(|latest| latest()).unwrap_or_default();
     let visible = all.into_iter().filter_map(|change| {
         let listed = change.listed.iter().enumerate();
-        let partitions: Vec<_> =
-            listed.filter(|(_, it)| topics.contains(it.topic.as_str())).map(|(at, _)| at).collect();
+        let partitions: Vec<_> = listed.filter(|(_, it)| topics.contains(it.topic.as_str())).map(|(i, _)| i).collect();
         if partitions.is_empty() && !is_of_node(change.cause) {
             return None;
         }
         let mut text = cause(change.cause);
-        let mut last = None;
-        for topic in partitions.iter().filter_map(|at| change.listed.get(*at)).map(|it| &it.topic) {
-            if last != Some(topic) {
+        let mut previous_topic = None;
+        for topic in partitions.iter().filter_map(|i| change.listed.get(*i)).map(|it| &it.topic) {
+            if previous_topic != Some(topic) {
                 text.push('\n');
                 text.push_str(topic.as_str());
             }
-            last = Some(topic);
+            previous_topic = Some(topic);
         }
         Some(VisibleChange { change, partitions, text })
     });
@@ -81,12 +80,12 @@ pub fn table(changes: &[VisibleChange]) -> Markup {
 }
 
 fn partitions(shown: &VisibleChange) -> Markup {
-    let listed: Vec<_> = shown.partitions.iter().filter_map(|at| shown.change.listed.get(*at)).collect();
+    let listed: Vec<_> = shown.partitions.iter().filter_map(|i| shown.change.listed.get(*i)).collect();
     let (first, others) = listed.split_at(listed.len().min(SHOWN));
     // A large change lists only its first partitions. If any of those is hidden from the user, unlisted partitions may
     // be hidden too, so do not reveal how many there are.
-    let is_complete = shown.partitions.len() == shown.change.listed.len();
-    let unlisted = if is_complete { shown.change.partitions - listed.len() } else { 0 };
+    let all_listed_are_visible = shown.partitions.len() == shown.change.listed.len();
+    let unlisted = if all_listed_are_visible { shown.change.partitions - listed.len() } else { 0 };
     html! {
         @for it in first { div { (partition(it)) } }
         @if !others.is_empty() {

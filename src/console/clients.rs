@@ -25,11 +25,11 @@ pub async fn page(request: &Request, mut cluster: Cluster, clients: Option<&Clie
         let found = clients.into_iter().find(|client| client.id.to_string() == id);
         return found.map(|client| metrics(&client)).ok_or_else(|| Failure::NotFound(format!("client {id} is gone")));
     }
-    let are_missing = clients.is_empty();
+    let has_no_clients = clients.is_empty();
     let (shown, filter) = layout::filtered(request, clients, |client| &client.info.client_id);
     let content = html! {
         p.quiet { "Clients that push their own metrics to this broker." }
-        @if are_missing {
+        @if has_no_clients {
             p { "There are none. Clients push metrics only if a subscription requests them. To create one:" }
             pre { "ottla config set --client-metrics all 'metrics=*' interval.ms=10000" }
         } @else {
@@ -44,7 +44,7 @@ fn table(clients: &[ClientReport]) -> Markup {
     let [latency, errors, lag] = SHOWN.map(|(title, _)| Column::Number(title));
     let columns = [Column::Text("Client"), Column::Text("Address"), Column::Text("Software"), latency, errors, lag];
     let row = |client: &ClientReport| {
-        let [latency, errors, lag] = SHOWN.map(|(_, end)| html! { (largest(client, end)) });
+        let [latency, errors, lag] = SHOWN.map(|(_, suffix)| html! { (largest(client, suffix)) });
         let id = client.id.to_string();
         [
             html! { a href=(link("/clients", &[("id", &id)])) { (client.info.client_id) } },
@@ -58,9 +58,9 @@ fn table(clients: &[ClientReport]) -> Markup {
     layout::table(columns, clients.iter().map(row))
 }
 
-/// Returns the largest value of the metrics whose names end with `end`; a dash if there is none.
-fn largest(client: &ClientReport, end: &str) -> String {
-    let values = client.metrics.iter().filter(|metric| metric.name.ends_with(end)).map(|metric| metric.value);
+/// Returns the largest value of the metrics whose names end with `suffix`; a dash if there is none.
+fn largest(client: &ClientReport, suffix: &str) -> String {
+    let values = client.metrics.iter().filter(|metric| metric.name.ends_with(suffix)).map(|metric| metric.value);
     values.filter(|value| value.is_finite()).reduce(f64::max).map_or_else(|| "–".to_owned(), number)
 }
 

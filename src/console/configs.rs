@@ -1,4 +1,4 @@
-//! The configurations of topics, brokers and groups, beside their defaults.
+//! The page that shows the configurations of a topic, broker or group next to their defaults.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, ComparedConfig, ConfigResourceType, Resource};
@@ -18,7 +18,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
     let resource = Resource { kind: resource_type, name: name.to_owned() };
     let shows_all = request.parameter("all").is_some();
     let mut configs = queries::compared_configs(&mut cluster, &resource).await?;
-    let count = configs.len();
+    let total = configs.len();
     configs.retain(|config| shows_all || !config.is_default);
     let content = html! {
         p { a href=(back) { "← back" } }
@@ -28,7 +28,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
             (table(kind, name, &configs))
         }
         @if !shows_all {
-            p { a href=(link("/configs", &[("type", kind), ("name", name), ("all", "1")])) { "Show all " (count) } }
+            p { a href=(link("/configs", &[("type", kind), ("name", name), ("all", "1")])) { "Show all " (total) } }
         }
     };
     Ok(layout::page(&format!("Configurations of {resource}"), section, &content))

@@ -116,7 +116,7 @@ pub fn paged<T>(request: &Request, entries: Vec<T>) -> (Vec<T>, Markup) {
     let page =
         request.parameter("page").and_then(|page| page.parse::<usize>().ok()).unwrap_or(1).clamp(1, pages.max(1));
     let rows = entries.into_iter().skip((page - 1) * ROWS).take(ROWS).collect();
-    let other = |page: usize| {
+    let page_url = |page: usize| {
         let parameters = request.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let mut parameters: Vec<(&str, &str)> = parameters.filter(|(name, _)| *name != "page").collect();
         let page = page.to_string();
@@ -124,9 +124,9 @@ pub fn paged<T>(request: &Request, entries: Vec<T>) -> (Vec<T>, Markup) {
         link(&request.path, &parameters)
     };
     let markup = html! {
-        @if page > 1 { a href=(other(page - 1)) { "← previous" } " " }
+        @if page > 1 { a href=(page_url(page - 1)) { "← previous" } " " }
         @if pages > 1 { span.quiet { "page " (page) " of " (pages) } " " }
-        @if page < pages { a href=(other(page + 1)) { "next →" } }
+        @if page < pages { a href=(page_url(page + 1)) { "next →" } }
     };
     (rows, markup)
 }

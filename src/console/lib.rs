@@ -57,7 +57,7 @@ pub struct Console {
     pages: Semaphore,
 }
 
-/// A callback that returns the clients that push their own metrics to this broker.
+/// A callback that returns a report for each client that pushes its metrics to this broker.
 pub type Clients = Arc<dyn Fn() -> Vec<ClientReport> + Send + Sync>;
 
 /// The reason a page cannot be rendered.
@@ -113,8 +113,8 @@ impl Console {
     /// login.
     fn is_called_by_own_name(&self, host: &str) -> bool {
         let name = host.trim_start_matches('[').trim_end_matches(']');
-        let own = self.listener.address.rsplit_once(':').map_or("", |(host, _)| host);
-        name.parse::<IpAddr>().is_ok() || name == "localhost" || host.eq_ignore_ascii_case(own)
+        let listener_host = self.listener.address.rsplit_once(':').map_or("", |(host, _)| host);
+        name.parse::<IpAddr>().is_ok() || name == "localhost" || host.eq_ignore_ascii_case(listener_host)
     }
 
     async fn respond(&self, request: &Request) -> Option<Page> {

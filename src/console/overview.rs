@@ -24,7 +24,7 @@ fn problems(health: &Health) -> Markup {
     let partitions = layout::number(health.partitions as i64);
     html! {
         @if health.is_healthy {
-            p.good { "No problems with " (health.brokers) " brokers and " (partitions) " partitions." }
+            p.good { "No problems found in " (health.brokers) " brokers and " (partitions) " partitions." }
         } @else {
             ul.problems {
                 @for problem in &health.problems {

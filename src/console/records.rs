@@ -62,7 +62,7 @@ fn form(request: &Request, topic: &str) -> Markup {
     html! {
         form.search {
             input type="hidden" name="topic" value=(topic);
-            (field("key", "Key", "exactly"))
+            (field("key", "Key", "exact match"))
             (field("text", "Text", "in key or value"))
             (field("partition", "Partition", "all"))
             (field("before", "Before", "latest, an offset, or @2026-01-31T12:00"))

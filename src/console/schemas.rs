@@ -53,7 +53,8 @@ impl SchemaRegistry {
         }
     }
 
-    /// Returns the schemas with these ids, omitting any that the registry does not return.
+    /// Returns the schemas with these ids. A schema is omitted if its lookup fails, or if the lookup is skipped because
+    /// of a backoff or `MAX_FETCHES`.
     pub async fn get(&self, ids: impl IntoIterator<Item = i32>) -> BTreeMap<i32, Arc<Schema>> {
         let Some(url) = &self.url else { return BTreeMap::new() };
         let (mut found, mut fetches, deadline) = (BTreeMap::new(), 0, monotonic().plus(TIMEOUT));
@@ -70,8 +71,8 @@ impl SchemaRegistry {
                 None if fetches == MAX_FETCHES || self.is_silent() => continue,
                 None => {
                     fetches += 1;
-                    let fetched = self.fetch(format!("{url}/schemas/ids/{id}"), id);
-                    let Ok(entry) = host::task::timeout_at(deadline, fetched).await else {
+                    let fetch = self.fetch(format!("{url}/schemas/ids/{id}"), id);
+                    let Ok(entry) = host::task::timeout_at(deadline, fetch).await else {
                         tracing::warn!("a request to the schema registry timed out");
                         *self.silent_since.lock().unwrap_or_else(PoisonError::into_inner) = Some(monotonic());
                         continue;

@@ -91,7 +91,7 @@ async fn write_batch(cluster: &mut Cluster, topic: &'static str, records: &[(&st
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn users_log_in_as_clients_do() {
+async fn users_log_in_with_their_sasl_credentials() {
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" password=\"n\" \
                   user_node=\"n\" user_alice=\"secret\";";
     let settings = [
@@ -236,7 +236,7 @@ async fn a_denied_operation_is_explained_and_can_then_be_allowed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn configurations_are_shown_beside_their_defaults_and_changed() {
+async fn a_changed_configuration_is_shown_beside_its_default() {
     let (_dir, running, console) = start(&[]).await;
     let mut cluster = console.connect(None).await.ok().unwrap();
     write(&mut cluster, "orders", &[("1", "first")]).await;

@@ -46,7 +46,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
         h2 { "Partitions" }
         (partitions(&topic))
         (pages)
-        h2 { "Groups that read it" }
+        h2 { "Groups that read this topic" }
         @if lags.is_empty() {
             p.quiet { "No group has committed an offset for this topic." }
         } @else {
@@ -62,7 +62,11 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
         } @else {
             (configs(&topic))
         }
-        p { a href=(link("/configs", &[("type", "topic"), ("name", &topic.name), ("all", "1")])) { "All, with their defaults" } }
+        p {
+            a href=(link("/configs", &[("type", "topic"), ("name", &topic.name), ("all", "1")])) {
+                "All configurations and their defaults"
+            }
+        }
     };
     Ok(layout::page(&topic.name, "Topics", &content))
 }

@@ -34,7 +34,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
 fn table(transactions: &[BlockingTransaction]) -> Markup {
     let columns = [
         Column::Text("Partition"),
-        Column::Number("Since offset"),
+        Column::Number("Start offset"),
         Column::Number("Blocked offsets"),
         Column::Text("Transactional id"),
         Column::Text("Last record"),
@@ -45,7 +45,7 @@ fn table(transactions: &[BlockingTransaction]) -> Markup {
         let (partition, offset) = (producer.partition.to_string(), producer.start_offset.unwrap_or_default());
         let id = transaction.transactional_id.as_deref();
         let is_hanging = transaction.is_hanging();
-        let address = match id {
+        let abort_url = match id {
             Some(id) => link("/terminate", &[("id", id)]),
             None => {
                 let offset = offset.to_string();
@@ -66,7 +66,7 @@ fn table(transactions: &[BlockingTransaction]) -> Markup {
                 }
             },
             html! { (layout::time(producer.last_timestamp_ms)) },
-            html! { @if id.is_some() || is_hanging { a href=(address) { "Abort…" } } },
+            html! { @if id.is_some() || is_hanging { a href=(abort_url) { "Abort…" } } },
         ]
     };
     layout::table(columns, transactions.iter().map(row))

@@ -41,7 +41,7 @@ fn decode(bytes: &[u8], schemas: &Schemas) -> Option<(i32, Value)> {
     Some((id, value?))
 }
 
-/// Renders a truncated key or value for a list: decoded with its schema if possible, otherwise as text or hexadecimal.
+/// Renders the start of a key or value for a list: decoded with its schema if possible, otherwise as text or hex.
 pub fn short(bytes: Option<&[u8]>, schemas: &Schemas) -> Markup {
     let Some(bytes) = bytes else { return html! { span.quiet { "null" } } };
     if let Some((id, value)) = decode(bytes, schemas) {

@@ -12,7 +12,7 @@ use crate::{ApiError, Decision, Reply, batch_too_large};
 
 /// The maximum number of times that one DeleteAcls request compares a filter with an ACL.
 const MAX_COMPARISONS: usize = 20_000_000;
-/// The maximum total size of duplicate ACLs in a DeleteAcls reply. An ACL is listed once for each filter it matches.
+/// A DeleteAcls reply lists an ACL once for each filter that matches it. This limits the total size of the repeats.
 const MAX_REPEATED_BYTES: usize = 16 << 20;
 
 /// Creates ACLs. Creating an ACL that already exists is not an error.

@@ -34,9 +34,9 @@ impl Controller {
         if image.visible().metadata_version().is_some() {
             return Decision::atomic(records, Reply::Bootstrap(Ok(())));
         }
-        let mut first = Image::default();
-        request.records.iter().for_each(|record| first.replay(record));
-        let Some(version) = first.metadata_version() else {
+        let mut bootstrap_image = Image::default();
+        request.records.iter().for_each(|record| bootstrap_image.replay(record));
+        let Some(version) = bootstrap_image.metadata_version() else {
             let error = ApiError::new(ErrorCode::InvalidRequest, "The bootstrap records have no metadata.version.");
             return Decision::reply(Reply::Bootstrap(Err(error)));
         };
@@ -45,7 +45,7 @@ impl Controller {
             records.push(BeginTransactionRecord { name, ..Default::default() }.into());
         }
         records.extend(request.records);
-        if first.has_elr() {
+        if bootstrap_image.has_elr() {
             records.push(self.cluster_min_isr().into());
         }
         if version.has_transactions() {

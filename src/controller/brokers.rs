@@ -51,15 +51,15 @@ impl Controller {
         let session = self.sessions.touch(id, request.epoch);
         let registration_offset = session.registration_offset.unwrap_or(Offset(broker.broker_epoch.0));
         let caught_up = request.metadata_offset >= registration_offset;
-        let is_current = session.suspicion.on_heartbeat(elapsed);
-        let now = BrokerState::of(broker, session);
-        let next = match is_current {
-            true => self.next_state(image, now, caught_up, &request),
+        let proves_alive = session.suspicion.on_heartbeat(elapsed);
+        let state = BrokerState::of(broker, session);
+        let next = match proves_alive {
+            true => self.next_state(image, state, caught_up, &request),
             false if request.want_shut_down => BrokerState::ShutdownNow,
-            false => now,
+            false => state,
         };
         let mut records = Vec::new();
-        if now != next {
+        if state != next {
             match next {
                 BrokerState::Fenced | BrokerState::ShutdownNow => self.write_fenced(image, broker, &mut records),
                 BrokerState::Unfenced => self.write_unfenced(image, broker, &mut records),
@@ -73,7 +73,7 @@ impl Controller {
         session.metadata_offset = request.metadata_offset;
         session.may_shut_down = next == BrokerState::ShutdownNow;
         session.controlled_shutdown_offset = match next {
-            BrokerState::ControlledShutdown(Some(since)) => Some(since),
+            BrokerState::ControlledShutdown(Some(shutdown_offset)) => Some(shutdown_offset),
             BrokerState::ControlledShutdown(None) => Some(at.next.plus(records.len() as i64 - 1)),
             _ => None,
         };
@@ -87,17 +87,17 @@ impl Controller {
     }
 
     /// Returns the broker's state after a heartbeat (`BrokerHeartbeatManager.calculateNextBrokerState`).
-    fn next_state(&self, image: &Image, now: BrokerState, caught_up: bool, request: &BrokerHeartbeat) -> BrokerState {
+    fn next_state(&self, image: &Image, state: BrokerState, caught_up: bool, request: &BrokerHeartbeat) -> BrokerState {
         let leads = || image.topics().flat_map(|topic| topic.partitions.values()).any(|it| it.leader == request.broker);
-        match now {
+        match state {
             BrokerState::Fenced if request.want_shut_down => BrokerState::ShutdownNow,
             // Stay fenced: a broker that has begun a controlled shutdown must register again to be unfenced. This
             // heartbeat does not ask to shut down, so it must be a delayed one from before the shutdown.
             BrokerState::Fenced if image.brokers.get(&request.broker).is_some_and(|it| it.in_controlled_shutdown) => {
-                now
+                state
             }
-            // Stay fenced if this heartbeat reports a newly failed directory. The failure must be recorded first, or
-            // replicas in that directory could be elected leader.
+            // Unfence the broker, unless this heartbeat reports a newly failed directory. The failure must be recorded
+            // first, or replicas in that directory could be elected leader.
             BrokerState::Fenced if !request.want_fence && caught_up && !reports_failed_directory(image, request) => {
                 BrokerState::Unfenced
             }
@@ -108,21 +108,23 @@ impl Controller {
                 (false, true) if leads() => BrokerState::ControlledShutdown(None),
                 (_, true) => BrokerState::ShutdownNow,
             },
-            BrokerState::ControlledShutdown(_) if leads() => now,
-            BrokerState::ControlledShutdown(since) => match self.active_brokers_have_applied(image, since) {
-                true => BrokerState::ShutdownNow,
-                false => now,
-            },
+            BrokerState::ControlledShutdown(_) if leads() => state,
+            BrokerState::ControlledShutdown(shutdown_offset) => {
+                match self.active_brokers_have_applied(image, shutdown_offset) {
+                    true => BrokerState::ShutdownNow,
+                    false => state,
+                }
+            }
             BrokerState::ShutdownNow => BrokerState::ShutdownNow,
         }
     }
 
-    /// Returns whether every active broker has applied the metadata up to `since`, and therefore knows the leaders that
-    /// the controlled shutdown elected.
-    fn active_brokers_have_applied(&self, image: &Image, since: Option<Offset>) -> bool {
+    /// Returns whether every active broker has applied the metadata up to `shutdown_offset`, and therefore knows the
+    /// leaders that the controlled shutdown elected.
+    fn active_brokers_have_applied(&self, image: &Image, shutdown_offset: Option<Offset>) -> bool {
         let active = image.brokers.keys().filter(|id| image.is_active(**id));
         let mut applied = active.map(|id| self.sessions.metadata_offset(*id));
-        applied.all(|offset| since.is_none_or(|since| since <= offset))
+        applied.all(|offset| shutdown_offset.is_none_or(|shutdown_offset| shutdown_offset <= offset))
     }
 
     pub(crate) fn fence_broker(&mut self, image: &Image, broker: NodeId) -> Decision {
@@ -211,7 +213,7 @@ impl BrokerState {
     fn of(broker: &RegisterBrokerRecord, session: &BrokerSession) -> Self {
         match (broker.fenced, session.controlled_shutdown_offset) {
             (true, _) => Self::Fenced,
-            (false, Some(since)) => Self::ControlledShutdown(Some(since)),
+            (false, Some(shutdown_offset)) => Self::ControlledShutdown(Some(shutdown_offset)),
             (false, None) => Self::Unfenced,
         }
     }
@@ -228,8 +230,8 @@ fn write_cordoned_directories(
     cordoned: Option<Vec<Uuid>>,
     records: &mut Vec<Record>,
 ) {
-    let known = image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
-    if known && cordoned.is_some() && sorted(&cordoned) != sorted(&broker.cordoned_log_dirs) {
+    let is_supported = image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
+    if is_supported && cordoned.is_some() && sorted(&cordoned) != sorted(&broker.cordoned_log_dirs) {
         let record = BrokerRegistrationChangeRecord { cordoned_log_dirs: cordoned, ..change_of(broker) };
         records.push(record.into());
     }

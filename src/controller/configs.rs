@@ -22,7 +22,7 @@ use crate::{
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 const CORDONED: &str = "cordoned.log.dirs";
 const LONGEST_VALUE: usize = i16::MAX as usize;
-/// The maximum number of bytes of resource names that one request may write. A name counts once per changed key,
+/// The maximum total size of the resource names in the records of one request. A name counts once per changed key,
 /// because each key gets its own record.
 const MAX_NAME_BYTES: usize = 8 << 20;
 
@@ -86,7 +86,7 @@ impl Controller {
         let current = to_settings(image.config(resource));
         let mut wanted = current.clone();
         // Ignore stored keys that this version does not support. Otherwise every change would fail validation
-        // (`SupportedConfigChecker`). Brokers accept unknown keys anyway.
+        // (`SupportedConfigChecker`). Broker configs need no filtering, because they may contain unknown keys.
         if let Some(scope) = scope(resource.kind).filter(|scope| *scope != Scope::Broker) {
             wanted.retain(|name, _| config::key(scope, name).is_some());
         }
@@ -115,12 +115,12 @@ impl Controller {
         // In Kafka, a broker validates broker configs before it forwards the request. So run `validate` before
         // `check_record` for brokers, and after it for other resources. A request that fails both checks then gets the
         // same error as in Kafka.
-        let broker_first = resource.kind == ResourceType::BROKER;
-        if broker_first {
+        let is_broker = resource.kind == ResourceType::BROKER;
+        if is_broker {
             self.validate(image, resource, &current, &wanted)?;
         }
         records.iter().try_for_each(|record| check_record(image, record))?;
-        if !broker_first {
+        if !is_broker {
             self.validate(image, resource, &current, &wanted)?;
         }
         if !is_new && resource.kind == ResourceType::TOPIC && image.topic(&resource.name).is_none() {
@@ -254,8 +254,8 @@ fn api_error(from: config::AlterConfigError) -> ApiError {
 
 fn check_record(image: &Image, record: &ConfigRecord) -> Result<(), ApiError> {
     let reject = |message: String| Err(ApiError::new(ErrorCode::InvalidConfig, message));
-    let of_broker = record.resource_type == ResourceType::BROKER.0;
-    if of_broker && record.name == MIN_ISR && image.has_elr() {
+    let is_broker = record.resource_type == ResourceType::BROKER.0;
+    if is_broker && record.name == MIN_ISR && image.has_elr() {
         if !record.resource_name.is_empty() {
             return reject(format!("Broker-level {MIN_ISR} cannot be altered while ELR is enabled."));
         }
@@ -264,7 +264,7 @@ fn check_record(image: &Image, record: &ConfigRecord) -> Result<(), ApiError> {
         }
     }
     let can_cordon = image.metadata_version().is_some_and(MetadataVersion::has_cordoned_directories);
-    if of_broker && record.name == CORDONED && !can_cordon {
+    if is_broker && record.name == CORDONED && !can_cordon {
         return reject(format!(
             "The {CORDONED} configuration value cannot be set because it requires metadata.version >= 4.3-IV0"
         ));

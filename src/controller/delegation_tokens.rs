@@ -20,7 +20,7 @@ pub struct CreateDelegationToken {
     pub requester: KafkaPrincipal,
     /// The principals that may renew the token, besides its owner.
     pub renewers: Vec<KafkaPrincipal>,
-    /// The maximum lifetime of the token. Zero or less means `delegation.token.max.lifetime.ms`.
+    /// The maximum lifetime of the token, capped at `delegation.token.max.lifetime.ms`. Zero or less means that cap.
     pub max_lifetime_ms: i64,
 }
 

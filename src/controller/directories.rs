@@ -38,7 +38,7 @@ impl Controller {
         Decision::of(records, Reply::AssignReplicas(Ok(results)))
     }
 
-    /// Removes the broker from the ISR of the `lost` partitions, because its replicas of them are now assigned to an
+    /// Removes the broker from the ISR of the `lost` partitions, whose replicas on this broker are now assigned to an
     /// offline directory.
     fn leave_offline_directories(
         &mut self,

@@ -1,4 +1,4 @@
-//! The configuration of the controller's node with the dynamic configs of the metadata image applied.
+//! The controller's effective configuration: its static configuration, overridden by the dynamic broker configs.
 
 use std::sync::Arc;
 
@@ -8,12 +8,14 @@ use model::NodeId;
 
 /// Computes the node's effective configuration, and caches it until the dynamic broker configs change.
 pub(crate) struct EffectiveConfig {
+    /// The static configuration.
     file: Arc<NodeConfig>,
     id: NodeId,
     latest: Option<Cached>,
 }
 
 struct Cached {
+    /// The cluster-wide and the per-broker dynamic configs that `node` was computed from.
     layers: (Layer, Layer),
     node: Arc<NodeConfig>,
     defaults: ElectionDefaults,
@@ -42,8 +44,8 @@ impl EffectiveConfig {
         let layers = (layer(String::new()), layer(self.id.to_string()));
         let latest = self.latest.take().filter(|latest| latest.layers == layers);
         self.latest.insert(latest.unwrap_or_else(|| {
-            let (of_all, of_this) = (to_settings(layers.0.as_ref()), to_settings(layers.1.as_ref()));
-            let node = match self.file.with_dynamic(&of_all, &of_this) {
+            let (cluster_wide, per_broker) = (to_settings(layers.0.as_ref()), to_settings(layers.1.as_ref()));
+            let node = match self.file.with_dynamic(&cluster_wide, &per_broker) {
                 Ok((node, _)) => Arc::new(node),
                 Err(_) => self.file.clone(),
             };
@@ -72,10 +74,10 @@ impl ElectionDefaults {
     /// Returns the topic's `min.insync.replicas` and `unclean.leader.election.enable`. The minimum ISR size is capped
     /// at the replica count of the topic's first partition.
     pub(crate) fn for_topic(&self, image: &Image, topic: &Topic) -> (usize, bool) {
-        let set = image.config(&ConfigResource::topic(&topic.name));
-        let set = |key: &str| set.and_then(|keys| keys.get(key)).map(|value| value.trim());
-        let min_isr = set("min.insync.replicas").and_then(|it| it.parse().ok()).unwrap_or(self.min_isr);
-        let unclean = set("unclean.leader.election.enable").map_or(self.unclean, |it| it.eq_ignore_ascii_case("true"));
+        let overrides = image.config(&ConfigResource::topic(&topic.name));
+        let get = |key: &str| overrides.and_then(|keys| keys.get(key)).map(|value| value.trim());
+        let min_isr = get("min.insync.replicas").and_then(|it| it.parse().ok()).unwrap_or(self.min_isr);
+        let unclean = get("unclean.leader.election.enable").map_or(self.unclean, |it| it.eq_ignore_ascii_case("true"));
         let replicas = topic.partitions.values().next().map_or(1, |partition| partition.replicas.len());
         (usize::try_from(min_isr).unwrap_or(1).min(replicas), unclean)
     }

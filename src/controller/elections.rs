@@ -23,11 +23,11 @@ impl Controller {
     ) {
         let defaults = self.effective_config.election_defaults(image);
         for topic in image.topics() {
-            let mut of_topic = None;
+            let mut settings = None;
             for (index, partition) in topic.partitions.iter().filter(|(_, partition)| affected(partition)) {
-                let of_topic = *of_topic.get_or_insert_with(|| defaults.for_topic(image, topic));
+                let settings = *settings.get_or_insert_with(|| defaults.for_topic(image, topic));
                 records.extend(
-                    after_broker_change(image, broker_change, of_topic, partition)
+                    after_broker_change(image, broker_change, settings, partition)
                         .record(topic.id, *index)
                         .map(Record::from),
                 );
@@ -45,16 +45,16 @@ impl Controller {
     ) {
         let Some(topic) = image.topic_by_id(topic) else { return };
         let Some(partition) = topic.partitions.get(&index) else { return };
-        let of_topic = self.effective_config.election_defaults(image).for_topic(image, topic);
+        let settings = self.effective_config.election_defaults(image).for_topic(image, topic);
         records.extend(
-            after_broker_change(image, broker_change, of_topic, partition).record(topic.id, index).map(Record::from),
+            after_broker_change(image, broker_change, settings, partition).record(topic.id, index).map(Record::from),
         );
     }
 
     pub(crate) fn elect_leaders(&mut self, image: &Image, request: ElectLeaders) -> Decision {
         let defaults = self.effective_config.election_defaults(image);
         let mut records = Vec::new();
-        let mut one = |name: &str, index: PartitionIndex| {
+        let mut elect_one = |name: &str, index: PartitionIndex| {
             let found = find(image, name, index);
             let result = found.and_then(|(topic, partition)| {
                 let record = elect(image, &defaults, topic, (index, partition), request.kind)?;
@@ -70,14 +70,14 @@ impl Controller {
             Some(topics) => topics
                 .into_iter()
                 .map(|(topic, indexes)| {
-                    let partitions = indexes.into_iter().map(|index| one(&topic, index)).collect();
+                    let partitions = indexes.into_iter().map(|index| elect_one(&topic, index)).collect();
                     ElectionResult { topic, partitions }
                 })
                 .collect(),
             None => image
                 .topics()
                 .map(|topic| {
-                    let all = topic.partitions.keys().map(|index| one(&topic.name, *index));
+                    let all = topic.partitions.keys().map(|index| elect_one(&topic.name, *index));
                     let partitions = all.filter(|(_, result)| !is_not_needed(result)).collect();
                     ElectionResult { topic: topic.name.to_string(), partitions }
                 })
@@ -90,10 +90,10 @@ impl Controller {
     /// [`MAX_ELECTIONS`] was reached and more elections may be needed.
     pub(crate) fn balance_leaders(&mut self, image: &Image, records: &mut Vec<Record>) -> bool {
         let defaults = self.effective_config.election_defaults(image);
-        let done = records.len();
+        let initial_len = records.len();
         for topic in image.topics() {
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| !it.has_preferred_leader()) {
-                if records.len() - done >= MAX_ELECTIONS {
+                if records.len() - initial_len >= MAX_ELECTIONS {
                     return true;
                 }
                 let (min_isr, _) = defaults.for_topic(image, topic);
@@ -111,7 +111,7 @@ impl Controller {
     /// [`MAX_ELECTIONS`] was reached and more elections may be needed.
     pub(crate) fn elect_unclean_leaders(&mut self, image: &Image, records: &mut Vec<Record>) -> bool {
         let defaults = self.effective_config.election_defaults(image);
-        let done = records.len();
+        let initial_len = records.len();
         for topic in image.topics() {
             let leaderless = topic.partitions.iter().filter(|(_, it)| it.leader == NodeId::NONE);
             for (index, partition) in leaderless {
@@ -119,7 +119,7 @@ impl Controller {
                 if !unclean {
                     break;
                 }
-                if records.len() - done >= MAX_ELECTIONS {
+                if records.len() - initial_len >= MAX_ELECTIONS {
                     return true;
                 }
                 let elected = elect(image, &defaults, topic, (*index, partition), ElectionKind::Unclean);
@@ -135,7 +135,8 @@ fn is_not_needed(result: &Result<(), ApiError>) -> bool {
     result.as_ref().is_err_and(|error| error.code == ErrorCode::ElectionNotNeeded)
 }
 
-/// Returns the change that a partition needs after `broker_change`: a removed broker leaves the ISR.
+/// Returns the change that a partition needs after `broker_change`: a removed broker leaves the ISR, and a leader is
+/// elected if needed.
 fn after_broker_change<'a>(
     image: &'a Image,
     broker_change: BrokerChange,

@@ -27,8 +27,8 @@ impl Controller {
             if change.resource_type == ResourceType::TOPIC.0 {
                 match after.topic(&change.resource_name) {
                     Some(topic) => all.extend(outdated_in_topic(&after, topic, &defaults)),
-                    // The topic is being created and is not in the image yet. It has no ELR yet, so a ClearElrRecord
-                    // for the whole topic is safe.
+                    // The topic is being created and is not in the image yet. It has no ELR to keep, so a
+                    // ClearElrRecord for the whole topic is safe.
                     None => all.push(clear(&change.resource_name)),
                 }
             } else if after.topics().all(|topic| kept(&after, topic, &defaults).next().is_none()) {

@@ -258,7 +258,7 @@ pub struct FeatureUpdate {
     pub kind: UpgradeType,
 }
 
-/// The permitted direction of a feature update (`FeatureUpdate.UpgradeType`), with its number on the wire.
+/// The permitted direction of a feature update (`FeatureUpdate.UpgradeType`). The numbers below are the wire values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpgradeType {
     /// A number other than 1, 2 or 3. The update is rejected.

@@ -15,11 +15,11 @@ impl Controller {
     /// Applies all updates, or none if one of them is invalid.
     pub(crate) fn update_features(&self, image: &Image, request: UpdateFeatures) -> Decision {
         let mut records = Vec::new();
-        let last: BTreeMap<&str, usize> =
+        let last_index: BTreeMap<&str, usize> =
             request.updates.iter().enumerate().map(|(at, update)| (update.name.as_str(), at)).collect();
         for (at, update) in request.updates.iter().enumerate() {
             // Skip all but the last update of each feature (`QuorumController.updateFeatures`).
-            if last.get(update.name.as_str()) != Some(&at) {
+            if last_index.get(update.name.as_str()) != Some(&at) {
                 continue;
             }
             match self.update_feature(image, &request, update) {
@@ -106,23 +106,23 @@ impl Controller {
     /// Returns why the level cannot be set: either a node does not support it, or a voter has not yet registered its
     /// supported levels. Offline nodes are checked too. `None` means that all nodes support the level.
     fn reason_not_supported(&self, image: &Image, request: &UpdateFeatures, update: &FeatureUpdate) -> Option<String> {
-        let check = |what: String, range: Option<(i16, i16)>| match range.unwrap_or_default() {
+        let check = |node: String, range: Option<(i16, i16)>| match range.unwrap_or_default() {
             (min, max) if (min..=max).contains(&update.level) => None,
-            (_, 0) => Some(format!("{what} does not support this feature.")),
-            (min, max) if min == max => Some(format!("{what} only supports versions {min}")),
-            (min, max) => Some(format!("{what} only supports versions {min}-{max}")),
+            (_, 0) => Some(format!("{node} does not support this feature.")),
+            (min, max) if min == max => Some(format!("{node} only supports versions {min}")),
+            (min, max) => Some(format!("{node} only supports versions {min}-{max}")),
         };
         let own = self.config.node_id;
-        let known = Feature::named(&update.name).map(|feature| (feature.min, feature.max));
-        let local = check(format!("Local controller {own}"), known);
+        let local_range = Feature::named(&update.name).map(|feature| (feature.min, feature.max));
+        let local = check(format!("Local controller {own}"), local_range);
         let mut brokers = image.brokers.iter().map(|(id, broker)| {
             let feature = broker.features.iter().find(|feature| feature.name == update.name);
             let range = feature.map(|it| (it.min_supported_version, it.max_supported_version));
             check(format!("Broker {id}"), range)
         });
-        let local = local.or_else(|| brokers.find_map(|reason| reason));
-        if local.is_some() || !image.metadata_version().is_some_and(MetadataVersion::has_controller_registration) {
-            return local;
+        let rejection = local.or_else(|| brokers.find_map(|reason| reason));
+        if rejection.is_some() || !image.metadata_version().is_some_and(MetadataVersion::has_controller_registration) {
+            return rejection;
         }
         let mut others = image.controllers.iter().filter(|(id, _)| **id != own).map(|(id, controller)| {
             let feature = controller.features.iter().find(|feature| feature.name == update.name);
@@ -139,10 +139,10 @@ impl Controller {
     /// overrides. The ELR feature requires both (`maybeGenerateElrSafetyRecords`).
     fn elr_safety_records(&self, image: &Image) -> Vec<Record> {
         let of_brokers = || image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::BROKER);
-        let sets =
+        let has_min_isr =
             |name: &str| of_brokers().any(|(resource, keys)| resource.name == name && keys.contains_key(MIN_ISR));
         let mut records: Vec<Record> = Vec::new();
-        if !sets("") {
+        if !has_min_isr("") {
             records.push(self.cluster_min_isr().into());
         }
         for (resource, _) in

@@ -48,16 +48,16 @@ impl Controller {
         partition.apply(&change);
         // The change may have completed a reassignment that moves the leadership to another replica. In that case,
         // write the record but respond with NEW_LEADER_ELECTED.
-        let other_leader = change.leader != SAME_LEADER && change.leader != broker;
+        let leader_moved = change.leader != SAME_LEADER && change.leader != broker;
         records.push(change.into());
-        if other_leader { reject(ErrorCode::NewLeaderElected) } else { Ok(partition) }
+        if leader_moved { reject(ErrorCode::NewLeaderElected) } else { Ok(partition) }
     }
 }
 
 /// Validates a requested ISR change (`ReplicationControlManager.validateAlterPartitionData`).
 fn check(image: &Image, broker: NodeId, partition: &Partition, wanted: &NewIsr) -> Result<(), ErrorCode> {
     let isr: Vec<_> = wanted.isr.iter().map(|(id, _)| *id).collect();
-    let twice = isr.iter().enumerate().any(|(at, id)| isr.iter().skip(at + 1).any(|other| other == id));
+    let has_duplicates = isr.iter().enumerate().any(|(at, id)| isr.iter().skip(at + 1).any(|other| other == id));
     if wanted.leader_epoch > partition.leader_epoch || wanted.partition_epoch > partition.partition_epoch {
         return Err(ErrorCode::NotController); // The broker has seen metadata from a newer controller.
     }
@@ -70,7 +70,7 @@ fn check(image: &Image, broker: NodeId, partition: &Partition, wanted: &NewIsr) 
     if wanted.partition_epoch < partition.partition_epoch {
         return Err(ErrorCode::InvalidUpdateVersion);
     }
-    if twice || isr.iter().any(|id| !partition.replicas.contains(id)) || !isr.contains(&partition.leader) {
+    if has_duplicates || isr.iter().any(|id| !partition.replicas.contains(id)) || !isr.contains(&partition.leader) {
         return Err(ErrorCode::InvalidRequest);
     }
     if wanted.recovering && (isr.len() > 1 || !partition.recovering) {

@@ -2,8 +2,8 @@
 //! election, producer ids, features. One file per subject.
 //!
 //! [`Controller`] is a [`Machine`] over the metadata image. An event carries the time and all random numbers; the
-//! outcome is Kafka's metadata records and a reply, which is valid once the records are committed. There is no I/O in
-//! this crate.
+//! outcome is Kafka's metadata records and a reply, which may be sent once the records are committed. There is no I/O
+//! in this crate.
 //!
 //! To drive it:
 //!
@@ -13,8 +13,8 @@
 //!    an earlier controller left open.
 //! 3. Submit [`Event::Tick`] at once, and again after the `next_tick_ms` of [`Reply::Tick`]. Put ticks and heartbeats
 //!    in the same queue, so that a tick cannot overtake a waiting heartbeat and expire that broker's session.
-//! 4. Submit [`Event::BrokerUnreachable`] while this node's own connections to a broker show that the broker's process
-//!    has ended.
+//! 4. Keep submitting [`Event::BrokerUnreachable`] as long as this node's own connections to a broker show that the
+//!    broker's process has ended.
 //! 5. Submit all other requests as they arrive. Each one gets exactly one [`Effect::Reply`] with its [`Token`].
 
 mod acls;

@@ -80,7 +80,7 @@ struct Elected {
 }
 
 impl<'a> PartitionChange<'a> {
-    /// Returns a change that starts from the partition's current state. It elects a leader if one is needed.
+    /// Returns a change that starts from the partition's current state. `record` elects a leader if one is needed.
     pub(crate) fn new(image: &'a Image, partition: &'a Partition, min_isr: usize) -> Self {
         Self {
             image,
@@ -163,24 +163,28 @@ impl<'a> PartitionChange<'a> {
         if self.isr.len() >= self.min_isr {
             return vec![];
         }
-        let lost = |id: &NodeId| matches!(self.broker_change, BrokerChange::UncleanShutdown(broker) if broker == *id);
-        let all: BTreeSet<_> = self.partition.elr.iter().chain(&self.partition.isr).copied().collect();
-        all.into_iter().filter(|id| self.replicas.contains(id) && !self.isr.contains(id) && !lost(id)).collect()
+        let shut_down_uncleanly =
+            |id: &NodeId| matches!(self.broker_change, BrokerChange::UncleanShutdown(broker) if broker == *id);
+        let candidates: BTreeSet<_> = self.partition.elr.iter().chain(&self.partition.isr).copied().collect();
+        candidates
+            .into_iter()
+            .filter(|id| self.replicas.contains(id) && !self.isr.contains(id) && !shut_down_uncleanly(id))
+            .collect()
     }
 
     fn elect(&self, elr: &[NodeId]) -> Elected {
         let old = self.partition;
-        let valid =
+        let is_electable =
             |id: &NodeId| (self.isr.contains(id) || (self.isr.is_empty() && elr.contains(id))) && self.may_lead(*id);
         let clean = |leader| Elected { leader, unclean: false };
-        let preferred = self.replicas.first().filter(|id| self.election == Election::Preferred && valid(id));
+        let preferred = self.replicas.first().filter(|id| self.election == Election::Preferred && is_electable(id));
         if let Some(leader) = preferred {
             return clean(*leader);
         }
-        if valid(&old.leader) {
+        if is_electable(&old.leader) {
             return clean(old.leader);
         }
-        if let Some(leader) = self.replicas.iter().find(|id| valid(id)) {
+        if let Some(leader) = self.replicas.iter().find(|id| is_electable(id)) {
             return clean(*leader);
         }
         let no_candidates = self.isr.is_empty() && elr.is_empty() && self.image.has_elr();
@@ -208,8 +212,8 @@ impl<'a> PartitionChange<'a> {
 
     /// Bumps the leader epoch when the ISR shrinks, if the metadata version is older than 3.6 (KAFKA-15021).
     fn bump_epoch_on_shrink(&self, record: &mut PartitionChangeRecord) {
-        let keeps = self.image.metadata_version().is_none_or(MetadataVersion::keeps_epoch_on_isr_shrink);
-        if let (false, SAME_LEADER, Some(isr)) = (keeps, record.leader, &record.isr)
+        let keeps_epoch = self.image.metadata_version().is_none_or(MetadataVersion::keeps_epoch_on_isr_shrink);
+        if let (false, SAME_LEADER, Some(isr)) = (keeps_epoch, record.leader, &record.isr)
             && !contains_all(isr, &self.partition.isr)
         {
             record.leader = self.partition.leader;
@@ -245,8 +249,7 @@ impl<'a> PartitionChange<'a> {
     }
 }
 
-/// Records the last known leader while the partition is leaderless, so that this broker can be re-elected as a last
-/// resort.
+/// Records the last known leader while the partition is leaderless, so that it can be re-elected as a last resort.
 ///
 /// Kafka overwrites the last known leader with -1 when a leaderless partition loses a replica. Ottla does not.
 fn update_last_known_leader(record: &mut PartitionChangeRecord, old: &Partition) {

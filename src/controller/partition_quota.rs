@@ -58,12 +58,12 @@ impl Controller {
     pub(crate) fn decide_limited(
         &mut self,
         image: &Image,
-        at: EventContext,
+        context: EventContext,
         client: LimitedClient,
         event: Event,
     ) -> Decision {
-        self.partition_quota.current = Some(Current { client, now: at.now, throttle_ms: 0 });
-        let decision = self.decide_event(image, at, event);
+        self.partition_quota.current = Some(Current { client, now: context.now, throttle_ms: 0 });
+        let decision = self.decide_event(image, context, event);
         let throttle_ms = self.partition_quota.current.take().map_or(0, |current| current.throttle_ms);
         Decision { reply: Reply::Limited { reply: Box::new(decision.reply), throttle_ms }, ..decision }
     }

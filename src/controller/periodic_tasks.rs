@@ -39,13 +39,13 @@ impl Controller {
         for broker in self.sessions.expired(image) {
             self.fence_expired(&mut draft, broker);
         }
-        let next_tick_ms = [
+        let delays_ms = [
             self.sessions.check_interval_ms(),
             self.balance_leaders_if_due(&mut draft, now) - now,
             self.elect_unclean_leaders_if_due(&mut draft, now) - now,
             self.expire_tokens_if_due(&mut draft, now, at.wall) - now,
         ];
-        let next_tick_ms = next_tick_ms.into_iter().min().unwrap_or(0).max(0);
+        let next_tick_ms = delays_ms.into_iter().min().unwrap_or(0).max(0);
         Decision::of(draft.records, Reply::Tick { next_tick_ms })
     }
 

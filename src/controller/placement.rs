@@ -155,31 +155,31 @@ impl RackList {
             self.shuffle(random); // Shuffle after each full rotation, so that replica lists do not repeat.
             self.round = 0;
         }
-        let count = self.racks.len().max(1);
-        self.offset %= count;
+        let rack_count = self.racks.len().max(1);
+        self.offset %= rack_count;
         let (round, start) = (self.round, self.offset);
         let mut brokers = Vec::with_capacity(replicas.min(self.total));
-        let mut first = None;
-        for at in (0..count).map(|step| (start + step) % count) {
+        let mut leader_rack = None;
+        for at in (0..rack_count).map(|step| (start + step) % rack_count) {
             if let Some(broker) = self.racks.get_mut(at).and_then(|rack| rack.unfenced.next(round)) {
                 brokers.push(broker);
-                first = Some(at);
+                leader_rack = Some(at);
                 break;
             }
         }
         let mut at = start;
-        let mut fruitless = 0;
-        while brokers.len() < replicas && fruitless <= count {
-            fruitless += 1;
-            if first == Some(at) {
-                first = None; // Skip the leader's rack once: it already holds a replica.
+        let mut racks_tried = 0;
+        while brokers.len() < replicas && racks_tried <= rack_count {
+            racks_tried += 1;
+            if leader_rack == Some(at) {
+                leader_rack = None; // Skip the leader's rack once: it already holds a replica.
             } else if let Some(rack) = self.racks.get_mut(at)
                 && let Some(broker) = rack.unfenced.next(round).or_else(|| rack.fenced.next(round))
             {
                 brokers.push(broker);
-                fruitless = 0;
+                racks_tried = 0;
             }
-            at = (at + 1) % count;
+            at = (at + 1) % rack_count;
         }
         self.round += 1;
         self.offset += 1;

@@ -19,7 +19,7 @@ impl Controller {
         let mut records: Vec<Record> = Vec::new();
         let mut results = Vec::new();
         for (name, partitions) in request.topics {
-            let mut one = |wanted: &ReassignedPartition| {
+            let mut alter = |wanted: &ReassignedPartition| {
                 let record = self.reassign(image, &name, wanted, request.allow_replication_factor_change)?;
                 if record.is_some() && records.len() >= MAX_RECORDS {
                     return Err(ApiError::code(ErrorCode::UnknownServerError)); // Kafka's error for too many records.
@@ -27,7 +27,7 @@ impl Controller {
                 records.extend(record.map(Record::from));
                 Ok(())
             };
-            let partitions = partitions.iter().map(|wanted| (wanted.partition, one(wanted))).collect();
+            let partitions = partitions.iter().map(|wanted| (wanted.partition, alter(wanted))).collect();
             results.push(ReassignmentResult { topic: name, partitions });
         }
         Decision::atomic(records, Reply::AlterReassignments(results))
@@ -138,7 +138,7 @@ pub fn list_reassignments(
         })
     };
     let all = |topic: &Topic| topic.partitions.keys().filter_map(|index| ongoing(topic, *index)).collect();
-    let named: Vec<(String, Vec<_>)> = match requested {
+    let by_topic: Vec<(String, Vec<_>)> = match requested {
         None => image.topics().map(|topic| (topic.name.to_string(), all(topic))).collect(),
         Some(requested) => requested
             .iter()
@@ -148,7 +148,7 @@ pub fn list_reassignments(
             })
             .collect(),
     };
-    named.into_iter().filter(|(_, partitions)| !partitions.is_empty()).collect()
+    by_topic.into_iter().filter(|(_, partitions)| !partitions.is_empty()).collect()
 }
 
 /// Returns the final replicas and ISR if `isr` completes the reassignment, else `None`
@@ -163,7 +163,7 @@ pub(crate) fn completed(
         return None;
     }
     let (replicas, isr) = (without(replicas, removing), without(isr, removing));
-    let left_empty = !removing.is_empty() && (replicas.is_empty() || isr.is_empty());
+    let leaves_none = !removing.is_empty() && (replicas.is_empty() || isr.is_empty());
     // A replica is in both `adding` and `removing` if this reassignment removes it while an earlier one was still
     // adding it. Do not wait for it to catch up (Kafka waits forever).
     let adding = without(adding, removing);
@@ -171,7 +171,7 @@ pub(crate) fn completed(
     // If the replication factor decreases, wait until all remaining replicas are in sync. Completing earlier would
     // shrink the ISR needlessly.
     let keeps_isr = adding.len() >= removing.len() || replicas.iter().all(|id| isr.contains(id));
-    (!left_empty && all_new_in_sync && keeps_isr).then_some((replicas, isr))
+    (!leaves_none && all_new_in_sync && keeps_isr).then_some((replicas, isr))
 }
 
 /// Returns the replication factor. During a reassignment, this is the number of target replicas.

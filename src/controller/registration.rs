@@ -37,13 +37,13 @@ impl Controller {
         }
         let id = request.broker;
         let existing = image.brokers.get(&id).cloned();
-        let amended = existing.as_ref().filter(|it| it.incarnation_id == request.incarnation);
+        let same_incarnation = existing.as_ref().filter(|it| it.incarnation_id == request.incarnation);
         let mut records = Vec::new();
-        if amended.is_none() {
+        if same_incarnation.is_none() {
             let clean = existing.as_ref().map_or(BrokerEpoch(-2), |it| it.broker_epoch) == request.previous_epoch;
             self.remove_previous_incarnation(image, id, clean, &mut records);
         }
-        let epoch = amended.map_or(BrokerEpoch(at.next.0), |it| it.broker_epoch);
+        let epoch = same_incarnation.map_or(BrokerEpoch(at.next.0), |it| it.broker_epoch);
         let with_directories = image.metadata_version().is_some_and(MetadataVersion::has_directories);
         let record = RegisterBrokerRecord {
             broker_id: id,
@@ -52,8 +52,8 @@ impl Controller {
             end_points: request.endpoints,
             features: request.features,
             rack: request.rack,
-            fenced: amended.is_none_or(|it| it.fenced),
-            in_controlled_shutdown: amended.is_some_and(|it| it.in_controlled_shutdown),
+            fenced: same_incarnation.is_none_or(|it| it.fenced),
+            in_controlled_shutdown: same_incarnation.is_some_and(|it| it.in_controlled_shutdown),
             log_dirs: if with_directories { request.log_dirs } else { vec![] },
             ..Default::default()
         };
@@ -96,17 +96,18 @@ impl Controller {
     /// Returns whether a new incarnation may register before the session of the previous one expires. Apache Kafka
     /// always makes a broker wait after a crash. Ottla skips the wait if both of these conditions hold:
     ///
-    /// - The new incarnation has one of the previous incarnation's log directories, which only one process can lock at
-    ///   a time. This alone is not enough, since a copy of the disk has the same directory id.
+    /// - The new incarnation has one of the previous incarnation's log directories. Only one process can lock a
+    ///   directory, so this suggests that the previous process is gone. It is not proof, since a copy of the disk has
+    ///   the same directory id.
     /// - The previous process is presumed to have ended ([`crate::sessions::BrokerSessions::has_ended`]).
     ///
     /// The broker in the controller's own process is exempt from both conditions, since it restarts with the
     /// controller. The exemption ends once that broker has sent a heartbeat to this active controller.
     fn replaces_ended_process(&self, existing: &RegisterBrokerRecord, request: &RegisterBroker) -> bool {
-        let is_own = request.broker == self.config.node_id && !self.sessions.has_sent_heartbeat(request.broker);
-        let has_its_disk = request.log_dirs.iter().any(|dir| existing.log_dirs.contains(dir));
+        let is_exempt = request.broker == self.config.node_id && !self.sessions.has_sent_heartbeat(request.broker);
+        let shares_log_dir = request.log_dirs.iter().any(|dir| existing.log_dirs.contains(dir));
         let heartbeat_ms = self.config.node.kraft.broker_heartbeat_interval_ms;
-        is_own || (has_its_disk && self.sessions.has_ended(request.broker, heartbeat_ms))
+        is_exempt || (shares_log_dir && self.sessions.has_ended(request.broker, heartbeat_ms))
     }
 }
 

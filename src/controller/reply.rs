@@ -7,21 +7,21 @@ use model::{BrokerEpoch, ErrorCode, NodeId, PartitionIndex, ProducerId, Timestam
 
 use crate::ApiError;
 
-/// The reply to the event of the same name. Where results are nested, the outer `Err` means that the whole request was
-/// rejected.
+/// The reply to an event. Most variants are named after their event. Where results are nested, the outer `Err` means
+/// that the whole request was rejected.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
-    /// The metadata log is bootstrapped.
+    /// The result of bootstrapping the metadata log.
     Bootstrap(Result<(), ApiError>),
-    /// The result of each topic.
+    /// The result for each topic.
     CreateTopics(Result<Vec<CreateTopicResult>, ApiError>),
-    /// The result of each topic.
+    /// The result for each topic.
     DeleteTopics(Result<Vec<DeleteTopicResult>, ApiError>),
-    /// The result of each topic.
+    /// The result for each topic.
     CreatePartitions(Vec<(String, Result<(), ApiError>)>),
-    /// The result of each resource, for AlterConfigs and IncrementalAlterConfigs.
+    /// The result for each resource, for AlterConfigs and IncrementalAlterConfigs.
     AlterConfigs(Vec<(ConfigResource, Result<(), ApiError>)>),
-    /// The controller is registered.
+    /// The result of registering the controller.
     RegisterController(Result<(), ApiError>),
     /// The new broker epoch.
     RegisterBroker(Result<BrokerEpoch, ApiError>),
@@ -34,29 +34,29 @@ pub enum Reply {
     },
     /// The broker is now fenced, or was not registered.
     FenceBroker,
-    /// The broker is unregistered.
+    /// The result of unregistering the broker.
     UnregisterBroker(Result<(), ApiError>),
-    /// The result of each partition.
+    /// The result for each partition.
     AlterPartition(Result<Vec<AlterPartitionResult>, ApiError>),
-    /// The result of each replica, in the order of the request.
+    /// The result for each replica, in the order of the request.
     AssignReplicas(Result<Vec<Result<(), ApiError>>, ApiError>),
-    /// The results of each topic.
+    /// The results for each topic.
     ElectLeaders(Vec<ElectionResult>),
-    /// The results of each topic.
+    /// The results for each topic.
     AlterReassignments(Vec<ReassignmentResult>),
-    /// All updates are applied.
+    /// A single result for all feature updates.
     UpdateFeatures(Result<(), ApiError>),
-    /// The result of each user.
+    /// The result for each user.
     AlterScramCredentials(Vec<(String, Result<(), ApiError>)>),
     /// The new delegation token.
     DelegationToken(Result<DelegationTokenRecord, ErrorCode>),
     /// The time when the delegation token expires.
     DelegationTokenExpiration(Result<Timestamp, ErrorCode>),
-    /// The result of each ACL.
+    /// The result for each ACL.
     CreateAcls(Vec<Result<(), ApiError>>),
     /// The ACLs that each filter deleted.
     DeleteAcls(Result<Vec<Result<Vec<Acl>, ApiError>>, ApiError>),
-    /// The result of each entity.
+    /// The result for each entity.
     AlterClientQuotas(Vec<(QuotaEntity, Result<(), ApiError>)>),
     /// The reply to an event that was subject to the controller mutation quota.
     Limited {
@@ -168,7 +168,7 @@ pub struct DeleteTopicResult {
 /// The state of a broker in the heartbeat response (`BrokerHeartbeatReply`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerStatus {
-    /// True if the broker has applied its own registration.
+    /// True if the broker has replayed the metadata log up to its own registration record.
     pub caught_up: bool,
     /// True if the broker is fenced.
     pub fenced: bool,

@@ -46,8 +46,8 @@ fn delete(image: &Image, ScramDeletion { user, mechanism }: ScramDeletion) -> Re
 }
 
 fn upsert(upsertion: ScramUpsertion) -> Result<Record, ApiError> {
-    let ScramUpsertion { user, mechanism, iterations, salt, password } = upsertion;
-    let hash = check(&user, mechanism)?;
+    let ScramUpsertion { user, mechanism: mechanism_id, iterations, salt, password } = upsertion;
+    let mechanism = check(&user, mechanism_id)?;
     let reject = |message| Err(ApiError::new(ErrorCode::UnacceptableCredential, message));
     if iterations < MIN_ITERATIONS {
         return reject("Too few iterations");
@@ -55,8 +55,8 @@ fn upsert(upsertion: ScramUpsertion) -> Result<Record, ApiError> {
     if iterations > MAX_ITERATIONS {
         return reject("Too many iterations");
     }
-    let credential = hash.credential(salt, &password, iterations);
-    Ok(scram_record(user, hash, credential).into())
+    let credential = mechanism.credential(salt, &password, iterations);
+    Ok(scram_record(user, mechanism, credential).into())
 }
 
 /// Returns the record that gives a user this credential.

@@ -17,7 +17,8 @@ pub(crate) type Elapsed = i64;
 /// one heartbeat and send the next one late.
 const MISSED_HEARTBEATS: i64 = 3;
 /// A broker's process is presumed dead if a new active controller gets no heartbeat from it within this time. Live
-/// brokers send one at once. This rule is needed after a cluster-wide power failure, when no node saw the broker die.
+/// brokers send a heartbeat as soon as they find the new controller. This timeout is needed after a cluster-wide power
+/// failure, when no node saw the broker die.
 const FIRST_HEARTBEAT_MS: i64 = 500;
 
 /// The sessions of brokers.
@@ -147,8 +148,8 @@ impl BrokerSessions {
 
     /// Returns the unfenced brokers whose sessions have expired.
     pub(crate) fn expired(&self, image: &Image) -> Vec<NodeId> {
-        let silent = self.brokers.keys().filter(|id| !self.is_valid(**id) && image.is_unfenced(**id));
-        silent.copied().collect()
+        let expired = self.brokers.keys().filter(|id| !self.is_valid(**id) && image.is_unfenced(**id));
+        expired.copied().collect()
     }
 
     /// Returns the metadata offset that a broker reported in its last heartbeat.

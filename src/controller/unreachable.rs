@@ -9,8 +9,8 @@
 //! - they arrive within [`EVIDENCE_WINDOW_MS`] of each other, with no heartbeat in between;
 //! - no earlier evidence against this incarnation has proved wrong.
 //!
-//! The last condition prevents repeated leader changes where a proxy or a firewall closes and refuses connections in
-//! place of the broker. Such a broker is fenced once and unfenced by its next heartbeat. From then on, evidence against
+//! The last condition prevents repeated leader changes when a proxy or a firewall, rather than the broker, closes and
+//! refuses connections. The broker is fenced once and unfenced by its next heartbeat. From then on, evidence against
 //! it is ignored and only the session timeout applies.
 //!
 //! A broker that restarts within milliseconds may be listening again before any connection is refused. Until it has
@@ -27,8 +27,8 @@ use crate::{Controller, Decision, Reply};
 
 /// The maximum time between the two kinds of evidence.
 const EVIDENCE_WINDOW_MS: i64 = 2_000;
-/// Heartbeats that arrive this soon after conclusive evidence are ignored: the broker may have sent them before its
-/// process ended.
+/// Heartbeats are ignored for this long after a broker is fenced early or appears to have restarted: they may have been
+/// in flight when its process ended.
 const LATE_HEARTBEAT_MS: i64 = 500;
 
 /// A report that a broker's process appears to have ended, based on this node's connections to it. Submit the report to
@@ -71,8 +71,8 @@ pub(crate) struct Suspicion {
 }
 
 impl Suspicion {
-    /// Clears the evidence when a heartbeat arrives. Returns false, and keeps the evidence, if the broker may have sent
-    /// the heartbeat before its process ended.
+    /// Clears the evidence when a heartbeat arrives. Returns false, and keeps the evidence, if the heartbeat may have
+    /// been in flight when the broker's process ended.
     pub(crate) fn on_heartbeat(&mut self, now: Elapsed) -> bool {
         match self.fenced.or(self.replaced) {
             Some(since) if now - since < LATE_HEARTBEAT_MS => return false,
@@ -100,11 +100,11 @@ impl Suspicion {
             self.replaced = Some(now);
             return false;
         }
-        let fenced = !self.was_wrong && recent(self.disconnected) && recent(self.connection_refused);
-        if fenced {
+        let must_fence = !self.was_wrong && recent(self.disconnected) && recent(self.connection_refused);
+        if must_fence {
             self.fenced = Some(now);
         }
-        fenced
+        must_fence
     }
 }
 

@@ -33,6 +33,7 @@ use observers::Observers;
 pub use service::ControllerService;
 
 /// This node's controller. Unless it is the active controller, it rejects metadata changes with NOT_CONTROLLER.
+/// A broker-only node has a `ControllerNode` too.
 pub struct ControllerNode {
     me: Weak<Self>,
     /// `None` on a broker-only node, which never becomes the active controller.
@@ -122,8 +123,8 @@ impl ControllerNode {
 
     /// Returns true if the session's client is authorized to send Raft messages.
     fn is_voter_session(&self, session: &Session) -> bool {
-        let rights = Authorization::of_session(self.authorizer.as_ref(), &self.image(), session, ApiKey::Vote);
-        rights.cluster(AclOperation::ClusterAction)
+        let permissions = Authorization::of_session(self.authorizer.as_ref(), &self.image(), session, ApiKey::Vote);
+        permissions.cluster(AclOperation::ClusterAction)
     }
 
     /// `node.id`.

@@ -55,7 +55,7 @@ async fn register(
         controllers.until_applied(may_register).await;
         match controllers.call(request.clone()).await.map(|response| ErrorCode::from_code(response.error_code)) {
             Ok(Some(ErrorCode::None)) => break,
-            failed => tracing::debug!(response = ?failed, "ControllerRegistration failed; it is retried"),
+            failed => tracing::debug!(response = ?failed, "ControllerRegistration failed; retrying"),
         }
         controllers.pause().await;
     }
@@ -64,7 +64,7 @@ async fn register(
 
 /// Returns true if the metadata version supports controller registration, or is not known yet.
 ///
-/// A controller that has lost its log does not know the version, and could wait for it forever. The leader notices the
+/// Waiting for the version could block forever on a controller that has lost its log: the leader notices the
 /// loss only when it replicates a new record, and an idle cluster writes none until this controller registers.
 fn may_register(image: &Image) -> bool {
     image.metadata_version().is_none_or(MetadataVersion::has_controller_registration)

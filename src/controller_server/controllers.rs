@@ -39,8 +39,8 @@ pub use voter_transport::VoterTransport;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The maximum number of forwarded client requests in flight.
 const MAX_FORWARDED: usize = 64;
-/// The maximum time that a response is held back until this broker has published the metadata change. This is half of
-/// the clients' default request timeout.
+/// How long a response may wait for this broker to make the requested metadata change visible to clients. This is half
+/// of the clients' default request timeout.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Finds the active controller and sends requests to it.
@@ -107,7 +107,8 @@ enum Route {
 
 /// Result of forwarding a client's request.
 enum ForwardResult {
-    /// Not forwarded: this node's own controller handles the request, with this context.
+    /// This node's own controller must handle the request, with this context. Either it is the active controller, or
+    /// forwarding failed and it builds the error response.
     Local(Context),
     /// The response, without its length field.
     Response(Bytes),
@@ -191,8 +192,8 @@ impl Controllers {
     /// Waits until this broker has published all metadata that the local controller has applied, so that a client can
     /// read its own change.
     async fn until_caught_up(&self) {
-        let decided = self.images.borrow().end;
-        self.until_published(|end| end >= decided).await;
+        let applied_end = self.images.borrow().end;
+        self.until_published(|end| end >= applied_end).await;
     }
 
     /// Backs off before a retry: waits 50 ms, or until the quorum's status changes.
@@ -292,7 +293,8 @@ impl Controllers {
     }
 
     /// Sends a request in an Envelope, and waits until this broker has published the resulting metadata change. Returns
-    /// `None` if the receiver is not the active controller, and [`ForwardResult::Local`] after a permanent error.
+    /// `None` if the node at `address` is not the active controller, and [`ForwardResult::Local`] after a permanent
+    /// error.
     async fn send_envelope<R: Request>(
         &self,
         context: &Context,
@@ -364,8 +366,8 @@ impl Controllers {
 pub fn envelope<R: Request>(context: &Context, request: &R) -> Result<EnvelopeRequest, String> {
     let session = context.session();
     let peer = match session.peer {
-        IpAddr::V4(four) => Bytes::copy_from_slice(&four.octets()),
-        IpAddr::V6(six) => Bytes::copy_from_slice(&six.octets()),
+        IpAddr::V4(ip) => Bytes::copy_from_slice(&ip.octets()),
+        IpAddr::V6(ip) => Bytes::copy_from_slice(&ip.octets()),
     };
     Ok(EnvelopeRequest::default()
         .with_request_data(encode_forwarded_request(context, request)?)

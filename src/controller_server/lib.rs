@@ -3,9 +3,9 @@
 //! - [`ControllerService`] serves the controller's listeners. It passes Kafka requests to the [`ControllerNode`], which
 //!   submits them to the quorum. Raft messages from other voters go directly to the quorum.
 //! - [`Controllers`] sends requests to the active controller, on this node or another one.
-//! - [`BrokerLivenessMonitor`] and [`ControllerRegistration`] run beside each controller.
-//! - [`VoterTransport`] and [`MetadataFetcher`] are the quorum's connections to other controllers, at the [`Addresses`]
-//!   that are configured or learned.
+//! - [`BrokerLivenessMonitor`] and [`ControllerRegistration`] are background tasks of each controller.
+//! - [`VoterTransport`] and [`MetadataFetcher`] are the quorum's connections to other controllers.
+//! - [`Addresses`] holds the controllers' addresses, both configured and learned at run time.
 
 mod controller;
 mod controller_registration;

@@ -27,8 +27,8 @@ pub struct BrokerLivenessMonitor {
 }
 
 impl BrokerLivenessMonitor {
-    /// Starts the tasks. They send ticks and report dead brokers only while this node is the active controller. The
-    /// broker `node_id` is not watched: it is this process.
+    /// Starts the tasks. They send ticks and report dead brokers only while this node is the active controller. A
+    /// broker that runs in this process (`node_id`) is not probed.
     pub fn start(quorum: Arc<Quorum>, node_id: NodeId, tasks: &Essential) -> Self {
         let (stop, stopped) = oneshot::channel();
         let task = tasks.spawn("liveness of brokers", run(quorum, node_id, stopped));

@@ -1,4 +1,4 @@
-//! Classic groups, whose leader computes the assignment (`ClassicGroup`).
+//! Classic groups, in which one member, the group leader, computes the assignment (`ClassicGroup`).
 //!
 //! A group with members or pending members is a [`ClassicGroup`]: soft state, which is kept only in memory. It holds
 //! more than the group's metadata record in `__consumer_offsets`, which describes only the last generation. An empty
@@ -62,8 +62,8 @@ impl GroupContext<'_> {
 }
 
 impl Groups {
-    /// Runs `decide` on the soft state of a classic group, then drops that state if the group is idle. Returns `None`
-    /// for a group without soft state.
+    /// Runs `decide` on the soft state of a classic group, then drops that state if the group is empty and has no
+    /// pending members. Returns `None` for a group without soft state.
     fn with_classic<T>(
         &mut self,
         now: Timestamp,

@@ -57,7 +57,7 @@ pub struct ClusterView {
     creations: (i64, u64),
     /// `group.consumer.assignment.interval.ms`, a dynamic configuration; `None` until it is known.
     pub consumer_assignment_interval_ms: Option<i32>,
-    /// Per-group configuration overrides, by group id (KIP-1043).
+    /// Per-group configuration overrides, by group id (KIP-848).
     pub configs: Map<String, GroupConfig>,
 }
 
@@ -118,8 +118,8 @@ impl ClusterView {
         }
     }
 
-    /// Returns the ids of recently deleted topics. A topic that is neither among them nor in [`ClusterView::topics`]
-    /// may be newer than the view.
+    /// Returns the ids of recently deleted topics. Absence from [`ClusterView::topics`] does not prove that a topic was
+    /// deleted: it may have been created after the view was last updated.
     pub(crate) fn deleted_topics(&self) -> impl Iterator<Item = TopicId> {
         self.deleted.iter().copied()
     }

@@ -50,7 +50,7 @@ pub(crate) struct Histories {
     decision: u64,
     /// The size of all events in bytes.
     bytes: usize,
-    /// The first entry of each history: when the history starts, and why earlier events are missing.
+    /// The entry that says when the recorded history starts and why earlier events are missing. All groups share it.
     start: GroupEvent,
 }
 
@@ -96,8 +96,8 @@ impl Histories {
     pub(crate) fn of(&self, group: &str) -> Vec<GroupEvent> {
         let numbers = self.groups.get(group);
         let events = numbers.into_iter().flatten().filter_map(|number| self.events.get(number));
-        let is_complete = numbers.is_none_or(|numbers| numbers.len() < MAX_EVENTS);
-        is_complete.then_some(&self.start).into_iter().chain(events.map(|(_, event)| event)).cloned().collect()
+        let is_below_limit = numbers.is_none_or(|numbers| numbers.len() < MAX_EVENTS);
+        is_below_limit.then_some(&self.start).into_iter().chain(events.map(|(_, event)| event)).cloned().collect()
     }
 
     /// Removes and returns the event with this sequence number.

@@ -15,9 +15,9 @@
 //!
 //! `classic/` holds the classic protocol, `consumer/` the consumer protocol (KIP-848), `offsets/` committed offsets.
 //!
-//! Architecture invariant: an event changes each group at most once. Records are applied to the [`State`] only after
-//! the event has been handled, so a second change would not see the first. A change that must be visible within the
-//! same event belongs in soft state: the fields of [`Groups`].
+//! Architecture invariant: an event must change each group at most once. Records are applied to the [`State`] only
+//! after the event has been handled, so a second change would not see the first. A change that must be visible within
+//! the same event belongs in soft state: the fields of [`Groups`].
 
 mod classic;
 pub mod consumer;
@@ -75,7 +75,7 @@ pub struct Groups {
     classic_groups: BTreeMap<GroupId, Box<classic::ClassicGroup>>,
     consumer: consumer::SoftState,
     history: Histories,
-    /// The timer that the last event handled, kept so that it can be re-armed if the append is rejected.
+    /// The timer that fired in the last event, kept so that it can be re-armed if the append is rejected.
     fired_timer: Option<(GroupId, Timer)>,
 }
 
@@ -198,7 +198,9 @@ impl Machine for Groups {
         }
     }
 
-    /// Responses never wait for an earlier coordinator's records to commit. Otherwise, while the ISR is below
+    /// Called for records that an earlier coordinator wrote, which may still be uncommitted after loading.
+    ///
+    /// Responses never wait for those records to be committed. Otherwise, while the ISR is below
     /// `min.insync.replicas`, members would lose their partitions and new consumers could not fetch offsets. Losing
     /// those records is safe: members rejoin, and any offset commits in the records were never acknowledged.
     fn record_scope(_: &Record) -> Scope {

@@ -28,7 +28,7 @@ pub struct CommittedOffset {
     pub expires_at: Option<Timestamp>,
     /// The topic id; zero if it was unknown at commit time.
     pub topic_id: TopicId,
-    /// The position of this commit among all offset records. Of two commits for a partition, the later one wins.
+    /// The position of this commit among all replayed commits. Of two commits for a partition, the later one wins.
     sequence: u64,
 }
 
@@ -44,7 +44,7 @@ pub struct Offsets {
     pending: Map<ProducerId, Map<GroupId, ByTopic<CommittedOffset>>>,
     /// For each group and partition, the producers that have a pending offset in an open transaction.
     open_transactions: Map<GroupId, ByTopic<Map<ProducerId, ()>>>,
-    /// The number of offset records that were replayed.
+    /// The number of offset commits replayed so far, including transactional ones.
     sequence: u64,
 }
 
@@ -93,12 +93,12 @@ impl Offsets {
     }
 
     pub(crate) fn replay_pending(&mut self, producer: ProducerId, key: &OffsetCommitKey, value: &OffsetCommitValue) {
-        let committed = self.read(value);
+        let pending = self.read(value);
         if !self.pending.contains_key(&producer) {
             self.pending.insert_mut(producer, Map::default());
         }
         if let Some(groups) = self.pending.get_mut(&producer) {
-            put(groups, &key.group, &key.topic, key.partition, committed);
+            put(groups, &key.group, &key.topic, key.partition, pending);
         }
         let open = self
             .open_transactions
@@ -117,11 +117,11 @@ impl Offsets {
         self.pending.remove_mut(&producer);
         for (group, topics) in &groups {
             for (topic, partitions) in topics {
-                for (partition, committed) in partitions {
+                for (partition, pending) in partitions {
                     self.close(producer, group, topic, *partition);
-                    let before = self.get(group, topic, *partition);
-                    if commit && before.is_none_or(|before| before.sequence < committed.sequence) {
-                        put(&mut self.committed, group, topic, *partition, committed.clone());
+                    let current = self.get(group, topic, *partition);
+                    if commit && current.is_none_or(|current| current.sequence < pending.sequence) {
+                        put(&mut self.committed, group, topic, *partition, pending.clone());
                     }
                 }
             }

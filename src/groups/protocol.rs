@@ -1,4 +1,4 @@
-//! The embedded protocol of Java consumers: subscriptions and assignments in the opaque bytes of a classic group
+//! The subscriptions and assignments that consumers in a classic group embed as opaque bytes in JoinGroup and SyncGroup
 //! (`ConsumerProtocol`).
 
 use bytes::{Buf, Bytes};

@@ -82,7 +82,7 @@ macro_rules! records {
             /// Fails if a string is longer than 32,767 bytes.
             pub fn encode<'a>(&self, out: &'a mut BytesMut) -> Result<(&'a [u8], Option<&'a [u8]>), EncodeError> {
                 out.clear();
-                let (key, has_value) = match self {
+                let (key_len, has_value) = match self {
                     $( Self::$name(key, value) => {
                         let end = write_key(key, out)?;
                         value.as_ref().map(|it| write_value(it, self.version(), out)).transpose()?;
@@ -102,7 +102,7 @@ macro_rules! records {
                         (end, true)
                     }
                 };
-                let (key, value) = out.split_at(key);
+                let (key, value) = out.split_at(key_len);
                 Ok((key, has_value.then_some(value)))
             }
 
@@ -157,7 +157,7 @@ records! {
     GroupMetadata(GroupMetadataKey, GroupMetadataValue);
     /// A consumer group.
     ConsumerGroupMetadata(ConsumerGroupMetadataKey, ConsumerGroupMetadataValue);
-    /// The topics of a consumer group, before Kafka 4.1.
+    /// The metadata of a consumer group's subscribed topics. Obsolete since Kafka 4.1.
     ConsumerGroupPartitionMetadata(ConsumerGroupPartitionMetadataKey, ConsumerGroupPartitionMetadataValue);
     /// A member of a consumer group.
     ConsumerGroupMemberMetadata(ConsumerGroupMemberMetadataKey, ConsumerGroupMemberMetadataValue);

@@ -1,4 +1,4 @@
-//! Requests to a coordinator, independent of API versions. Each concerns one group: the caller splits a request for
+//! Requests to a coordinator, independent of API versions. Most concern one group: the caller splits a request for
 //! several groups and merges the responses.
 //!
 //! The coordinator keeps a member's strings and bytes for as long as the member exists. Do not pass slices of a larger
@@ -21,7 +21,7 @@ pub enum Request {
     JoinGroup(JoinGroup),
     /// SyncGroup.
     SyncGroup(SyncGroup),
-    /// Heartbeat. While the coordinator is loading, the caller responds without an error.
+    /// Heartbeat. While the coordinator is loading, the broker responds without an error.
     Heartbeat(Heartbeat),
     /// LeaveGroup.
     LeaveGroup(LeaveGroup),
@@ -282,7 +282,7 @@ pub struct TxnOffsetCommit {
     pub generation: i32,
     /// The offsets.
     pub topics: Vec<CommitTopic>,
-    /// The check to run before the offsets are appended, as determined by transaction verification (KIP-890).
+    /// What the partition leader must check about the transaction before it appends the offsets (KIP-890).
     pub check: TransactionCheck,
 }
 
@@ -319,7 +319,7 @@ pub struct EndTransaction {
     pub commit: bool,
     /// The epoch of the transaction coordinator.
     pub coordinator_epoch: i32,
-    /// The check to run before the marker is appended, as determined by the transaction version.
+    /// What the partition leader must check before it appends the marker. This depends on the transaction version.
     pub check: TransactionCheck,
 }
 

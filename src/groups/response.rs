@@ -52,8 +52,8 @@ pub struct JoinGroupResult {
     pub generation: i32,
     /// The protocol type of the group.
     pub protocol_type: Option<String>,
-    /// The selected protocol; empty if there is none yet. Clients that do not support null receive `None` as an empty
-    /// string.
+    /// The selected protocol. On an error, it may be an empty string or `None`. Clients that do not support null
+    /// receive `None` as an empty string.
     pub protocol_name: Option<String>,
     /// The member id of the group leader.
     pub leader: String,
@@ -188,20 +188,20 @@ pub struct RejectedOffset {
 /// The results for the partitions of one topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicErrors {
-    /// Its name.
+    /// The topic name.
     pub name: TopicName,
-    /// Its partitions.
+    /// The error code of each partition.
     pub partitions: Vec<(PartitionIndex, ErrorCode)>,
 }
 
 /// Committed offsets of one topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchedTopic {
-    /// Its name.
+    /// The topic name.
     pub name: TopicName,
     /// The topic id as in the request; zero if all topics were requested.
     pub id: TopicId,
-    /// Its partitions.
+    /// The committed offset of each partition.
     pub partitions: Vec<FetchedOffset>,
 }
 

@@ -53,7 +53,7 @@ impl Groups {
         match saved {
             None => {}
             Some((id, Group::Classic(saved))) => self.load_classic_group(at.now, id, saved, out),
-            // Start any member timers that are not running. Running timers keep their deadlines.
+            // Loading starts only the member timers that are not running. Running timers keep their deadlines.
             Some((id, Group::Consumer(group))) => self.load_consumer_group(at.now, id, group),
         }
     }

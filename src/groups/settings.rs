@@ -1,4 +1,4 @@
-//! The coordinator's static configuration (`GroupCoordinatorConfig`).
+//! The coordinator's configuration (`GroupCoordinatorConfig`).
 
 /// Limits and timeouts. All times are in milliseconds.
 #[derive(Clone, Debug, PartialEq)]

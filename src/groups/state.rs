@@ -64,8 +64,8 @@ impl State {
     }
 
     /// Applies a record of a consumer group. Unless it is a tombstone, the record creates the group if it is missing,
-    /// or replaces a classic group. Such a classic group can result from compaction: if offset commits now precede the
-    /// group's own records, replaying them creates a simple group.
+    /// replacing any classic group with the same id. This matters after compaction: a group's offset commits may then
+    /// precede its other records, and replaying the commits creates a simple (classic) group.
     fn replay_consumer(&mut self, record: &Record) {
         let Some((id, tombstone)) = ConsumerGroup::of(record) else { return };
         if matches!(self.groups.get(id), Some(Group::Consumer(_))) {

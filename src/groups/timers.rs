@@ -84,8 +84,8 @@ impl Timers {
         self.by_time.first().map(|(at, ..)| *at)
     }
 
-    /// Removes and returns the first timer that is due at `now`. Each event fires at most one timer, so that a rejected
-    /// append affects only one group.
+    /// Removes and returns the first timer that is due at `now`. The coordinator fires only one timer per tick, so that
+    /// only one group is affected if the log rejects the resulting records.
     pub(crate) fn pop_due(&mut self, now: Timestamp) -> Option<(GroupId, Timer)> {
         if self.next()? > now {
             return None;

@@ -56,7 +56,7 @@ impl Clocks {
         Self { wall_at_origin: Some(AtomicI64::new(wall.0)), ..Self::real() }
     }
 
-    /// Sets a simulated wall clock.
+    /// Sets the wall clock if it is simulated; otherwise does nothing.
     pub(crate) fn set_wall(&self, time: Timestamp) {
         if let Some(at_origin) = &self.wall_at_origin {
             at_origin.store(time.ms_since(self.uptime()), Ordering::Relaxed);
@@ -160,19 +160,19 @@ mod tests {
     #[test]
     fn the_steady_clock_follows_jumps_of_the_wall_clock_slowly() {
         let reading = SteadyReading { steady: Timestamp(1_000_000), uptime: Timestamp(0) };
-        let show =
+        let advance =
             |reading: SteadyReading, wall: i64, uptime: i64| reading.advanced(Timestamp(wall), Timestamp(uptime));
-        assert_eq!(show(reading, 1_000_500, 500).steady, Timestamp(1_000_500), "both clocks should advance alike");
-        let ahead = show(reading, 1_900_500, 500);
+        assert_eq!(advance(reading, 1_000_500, 500).steady, Timestamp(1_000_500), "both clocks should advance alike");
+        let ahead = advance(reading, 1_900_500, 500);
         assert_eq!(ahead.steady, Timestamp(1_000_550), "the clock should run 10% faster after a jump ahead");
-        assert_eq!(show(ahead, 1_901_500, 1_500).steady, Timestamp(1_001_650));
-        assert_eq!(show(reading, 100_500, 500).steady, Timestamp(1_000_450), "the clock should run 10% slower");
+        assert_eq!(advance(ahead, 1_901_500, 1_500).steady, Timestamp(1_001_650));
+        assert_eq!(advance(reading, 100_500, 500).steady, Timestamp(1_000_450), "the clock should run 10% slower");
         assert_eq!(
-            show(reading, 1_000_520, 500).steady,
+            advance(reading, 1_000_520, 500).steady,
             Timestamp(1_000_520),
             "a small difference should be corrected at once"
         );
-        assert_eq!(show(reading, 0, 0).steady, reading.steady, "the steady clock should never go back");
+        assert_eq!(advance(reading, 0, 0).steady, reading.steady, "the steady clock should never go back");
     }
 
     #[test]

@@ -30,6 +30,7 @@ enum Change<'a> {
     /// A file was opened, and created if it was missing.
     Open(&'a std::path::Path, &'a std::fs::File),
     Write(&'a std::fs::File, u64, Vec<u8>),
+    /// A file was truncated or extended to this length.
     Length(&'a std::fs::File, u64),
     Sync(&'a std::fs::File),
     Rename(&'a std::path::Path, &'a std::path::Path),

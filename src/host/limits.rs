@@ -2,8 +2,8 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the limit on open files to the hard limit, and returns the limit in force. Every partition needs several
-/// files and every client needs a socket, so the usual 1,024 is soon used up.
+/// Raises the soft limit on open files to the hard limit, and returns the resulting soft limit. Every partition needs
+/// several files and every client needs a socket, so the usual 1,024 is soon used up.
 pub fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };

@@ -30,10 +30,10 @@ impl Default for SocketOptions {
 
 /// Returns the addresses of a host name or IP literal, in the resolver's order; at least one.
 pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    let named = |e: io::Error| io::Error::new(e.kind(), format!("{host}:{port}: {e}"));
-    let found: Vec<SocketAddr> = tokio::net::lookup_host((host, port)).await.map_err(named)?.collect();
+    let add_context = |e: io::Error| io::Error::new(e.kind(), format!("{host}:{port}: {e}"));
+    let found: Vec<SocketAddr> = tokio::net::lookup_host((host, port)).await.map_err(add_context)?.collect();
     if found.is_empty() {
-        return Err(named(io::Error::new(io::ErrorKind::NotFound, "the name has no address")));
+        return Err(add_context(io::Error::new(io::ErrorKind::NotFound, "the name has no address")));
     }
     Ok(found)
 }
@@ -67,16 +67,16 @@ pub fn canonical_host_name() -> io::Result<String> {
     Ok(NAME.get_or_init(|| name).clone())
 }
 
-/// Returns the canonical name of `host`. `addresses` is the forward lookup, `name` the reverse lookup.
+/// Returns the canonical name of `host`.
 fn canonical(
     host: &str,
-    addresses: impl Fn(&str) -> io::Result<Vec<SocketAddr>>,
-    name: impl Fn(IpAddr) -> Option<String>,
+    forward_lookup: impl Fn(&str) -> io::Result<Vec<SocketAddr>>,
+    reverse_lookup: impl Fn(IpAddr) -> Option<String>,
 ) -> io::Result<String> {
-    let address = preferred(&addresses(host)?).ok_or(io::ErrorKind::NotFound)?.ip();
+    let address = preferred(&forward_lookup(host)?).ok_or(io::ErrorKind::NotFound)?.ip();
     let resolves_back =
-        |name: &String| addresses(name).is_ok_and(|found| found.iter().any(|found| found.ip() == address));
-    Ok(name(address).filter(resolves_back).unwrap_or_else(|| address.to_string()))
+        |name: &String| forward_lookup(name).is_ok_and(|found| found.iter().any(|found| found.ip() == address));
+    Ok(reverse_lookup(address).filter(resolves_back).unwrap_or_else(|| address.to_string()))
 }
 
 #[cfg(test)]

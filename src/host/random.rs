@@ -22,7 +22,7 @@ pub fn fill(out: &mut [u8]) {
     system::current(|system| system.random.fill(out));
 }
 
-/// Returns a random id that is not reserved and does not start with a dash (`Uuid.randomUuid`).
+/// Returns a random id that is not reserved and whose base64 form does not start with a dash (`Uuid.randomUuid`).
 pub fn uuid() -> Uuid {
     loop {
         if let Some(id) = Uuid::from_random_bytes(bytes()) {

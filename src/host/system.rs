@@ -50,8 +50,8 @@ impl System {
         self.0.clocks.set_wall(time);
     }
 
-    /// Runs a future, and everything that it starts, on this system. Wrap every call into a node this way. An unwrapped
-    /// call uses the caller's clocks and random numbers.
+    /// Runs a future, and everything that it starts, on this system. Use this for every call to a simulated node.
+    /// Without it, the call uses the caller's clocks and random numbers.
     pub fn run<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
         OnSystem { system: Some(self.clone()), future: Some(future) }
     }

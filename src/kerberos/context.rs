@@ -20,7 +20,7 @@ impl Context {
         Ok(Self::Server(ServerCtx::new(Some(credential::to_accept(login)?))))
     }
 
-    /// Returns a context that authenticates to the node with this host name.
+    /// Returns a context that authenticates to the node at `host`.
     pub(crate) fn initiate(login: &KerberosLogin, host: &str) -> Result<Self, KerberosError> {
         let service = format!("{}@{host}", login.service);
         let target = Name::new(service.as_bytes(), Some(GSS_NT_HOSTBASED_SERVICE))?;
@@ -76,6 +76,7 @@ impl Context {
 /// Returns the default realm from `krb5.conf`; empty if there is none.
 pub fn default_realm() -> String {
     let name = || {
+        // Canonicalizing a name that has no realm appends the default realm.
         let name = Name::new(b"x", Some(GSS_NT_KRB5_PRINCIPAL))?.canonicalize(Some(GSS_MECH_KRB5))?;
         Ok::<_, Error>(String::from_utf8_lossy(&name.display_name()?).into_owned())
     };

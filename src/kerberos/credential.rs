@@ -28,11 +28,11 @@ pub(crate) fn to_initiate(login: &KerberosLogin) -> Result<Cred, KerberosError> 
     acquire(login, c::GSS_C_INITIATE, c"client_keytab", Some(cache))
 }
 
-fn acquire(login: &KerberosLogin, usage: u32, keytab: &CStr, cache: Option<String>) -> Result<Cred, KerberosError> {
+fn acquire(login: &KerberosLogin, usage: u32, keytab_key: &CStr, cache: Option<String>) -> Result<Cred, KerberosError> {
     let text = |text: &str| CString::new(text).map_err(|error| KerberosError(error.to_string()));
     let mut store = Vec::new();
     if let Some(path) = &login.keytab {
-        store.push((keytab, text(path)?));
+        store.push((keytab_key, text(path)?));
     }
     if let Some(cache) = cache {
         store.push((c"ccache", text(&cache)?));
@@ -56,7 +56,7 @@ fn acquire_from(principal: &str, usage: u32, store: &[(&CStr, CString)]) -> Resu
     let (mut name_type, mut mechanism) = (oid(PRINCIPAL_NAME), oid(KERBEROS));
     let mut mechanisms = c::gss_OID_set_desc { count: 1, elements: &raw mut mechanism };
     let (mut name, mut credential, mut minor) = (ptr::null_mut(), ptr::null_mut(), 0);
-    let complete = |major: u32, minor: u32| match major {
+    let check_status = |major: u32, minor: u32| match major {
         c::GSS_S_COMPLETE => Ok(()),
         major => Err(Error { major: MajorFlags::from_bits_retain(major), minor }),
     };
@@ -65,7 +65,7 @@ fn acquire_from(principal: &str, usage: u32, store: &[(&CStr, CString)]) -> Resu
     // is the sole owner of `credential`.
     unsafe {
         let major = c::gss_import_name(&raw mut minor, &raw mut principal, &raw mut name_type, &raw mut name);
-        complete(major, minor)?;
+        check_status(major, minor)?;
         let major = c::gss_acquire_cred_from(
             &raw mut minor,
             name,
@@ -77,7 +77,7 @@ fn acquire_from(principal: &str, usage: u32, store: &[(&CStr, CString)]) -> Resu
             ptr::null_mut(),
             ptr::null_mut(),
         );
-        let acquired = complete(major, minor);
+        let acquired = check_status(major, minor);
         c::gss_release_name(&raw mut minor, &raw mut name);
         acquired?;
         Ok(Cred::from_c(credential))

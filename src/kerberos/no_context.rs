@@ -9,7 +9,7 @@ pub(crate) enum Context {}
 
 impl Context {
     pub(crate) fn accept(_: &KerberosLogin) -> Result<Self, KerberosError> {
-        Err(KerberosError("this program was built without the feature gssapi".to_owned()))
+        Err(KerberosError("this program was built without the gssapi feature".to_owned()))
     }
 
     pub(crate) fn initiate(login: &KerberosLogin, _host: &str) -> Result<Self, KerberosError> {

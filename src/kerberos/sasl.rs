@@ -136,6 +136,7 @@ impl SaslClient {
     }
 }
 
+/// Returns true if the "no security layer" bit is set in the server's offer or the client's choice.
 fn has_no_layer(layers: &[u8]) -> bool {
     layers.first_chunk::<4>().is_some_and(|[layers, ..]| layers & NO_LAYER[0] != 0)
 }

@@ -37,8 +37,8 @@ pub trait Machine {
     /// Reverts soft state after the log rejected records of the last decision.
     ///
     /// `rejected` holds the records that were not appended, and `state` is the state without them. If a timer triggered
-    /// those records, re-arm it. If reverting removes any parked requests, return their responses. The caller fails
-    /// those responses along with the decision's own effects.
+    /// those records, re-arm it. If reverting removes any parked requests, return their responses. The caller turns
+    /// them into errors, as it does with the decision's own responses.
     fn on_append_rejected(
         &mut self,
         state: &Self::State,
@@ -68,8 +68,8 @@ pub trait Machine {
     fn replay(state: &mut Self::State, record: &Self::Record);
 }
 
-/// The steady clock and the wall clock at the time of an event. They differ for a while after the system time was
-/// changed or the host was suspended.
+/// The steady (monotonic) clock and the wall clock at the time of an event. They differ for a while after the system
+/// time was changed or the host was suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clocks {
     /// The clock for in-memory deadlines. It never jumps.

@@ -1,10 +1,11 @@
-//! Drives a state machine on the leader of its log. Applies records at once, but parks (holds back) effects, such as
+//! Drives a replicated state machine on the leader. Applies records at once, but parks (holds back) effects, such as
 //! responses, until the records they depend on are committed (`CoordinatorRuntime`, `SnapshottableCoordinator`).
 //!
-//! 1. [`Shard::new`] starts with an empty log; [`Shard::resume`] and [`Shard::restore`] start with the state that was
-//!    loaded from an existing log. Then call [`Shard::with_uncommitted`] if some loaded records may be uncommitted.
-//! 2. [`Shard::on_event_written`] lets the machine decide and appends its records. It returns the effects whose
-//!    dependencies are committed, and parks the others.
+//! 1. [`Shard::new`] starts with an empty log; [`Shard::resume`] starts with the state loaded from an existing log,
+//!    and [`Shard::restore`] switches an existing shard to such a state. Then call [`Shard::with_uncommitted`] if
+//!    some loaded records may be uncommitted.
+//! 2. [`Shard::on_event_written`] passes an event to the machine, and appends the records that it decides to write.
+//!    The call returns the effects whose dependencies are committed, and parks the others.
 //! 3. [`Shard::on_committed`] returns parked effects when the high watermark advances. [`Shard::on_timeout`] returns
 //!    responses that were parked for too long.
 //! 4. [`Shard::on_resigned`] returns all parked effects when leadership is lost.
@@ -111,8 +112,8 @@ impl<M: Machine> Shard<M> {
     /// Replaces the state with `state`, the result of replaying the log up to `next`. Use it to catch up with records
     /// written by an earlier leader (possibly this node).
     ///
-    /// Takes the fully replayed state rather than records: if the current state has clones, replaying into it would
-    /// force a copy.
+    /// Takes the fully replayed state rather than records: the current state may share data with its clones, so
+    /// replaying into it could force a copy.
     pub fn restore(&mut self, state: M::State, next: Offset) {
         debug_assert!(
             self.uncommitted.is_empty() && next >= self.next,
@@ -158,8 +159,8 @@ impl<M: Machine> Shard<M> {
             Err(effects) => return Ok(effects),
         };
         let append = Append { base, records, atomic };
-        let committed = match write(&append) {
-            Ok(committed) => committed,
+        let high_watermark = match write(&append) {
+            Ok(high_watermark) => high_watermark,
             Err(RejectedAppend { written, error }) => {
                 let (written, rejected) = append.records.split_at(written.min(append.records.len()));
                 if !written.is_empty() {
@@ -171,12 +172,12 @@ impl<M: Machine> Shard<M> {
             }
         };
         let end = base.plus(append.records.len() as i64);
-        if committed < end {
+        if high_watermark < end {
             self.uncommitted.push_back(Uncommitted { end, before: self.latest.clone(), scope });
         }
         self.replay(&append.records);
-        let mut released = self.on_committed(committed);
-        if committed < end {
+        let mut released = self.on_committed(high_watermark);
+        if high_watermark < end {
             self.park(end, at.now, effects);
         } else if released.is_empty() {
             released = effects;
@@ -244,16 +245,18 @@ impl<M: Machine> Shard<M> {
         effects_of(std::mem::replace(&mut self.parked, later))
     }
 
-    /// Returns the responses (the effects that match `is_response`) that were parked at or before `until`. The caller
+    /// Returns the responses (the effects that match `is_response`) that were parked at or before `cutoff`. The caller
     /// turns them into errors, because it is not yet known whether their records will be committed. The decisions are
     /// not reverted, and their other effects still wait for the commit.
-    pub fn on_timeout(&mut self, until: Timestamp, is_response: impl Fn(&M::Effect) -> bool) -> Vec<M::Effect> {
+    pub fn on_timeout(&mut self, cutoff: Timestamp, is_response: impl Fn(&M::Effect) -> bool) -> Vec<M::Effect> {
         let mut late = Vec::new();
         self.parked.retain(|_, parked| {
             for one in parked.iter_mut().filter(|one| !is_response(&one.effect)) {
                 one.since = None;
             }
-            late.extend(parked.extract_if(.., |one| one.since.is_some_and(|since| since <= until)).map(|it| it.effect));
+            late.extend(
+                parked.extract_if(.., |one| one.since.is_some_and(|since| since <= cutoff)).map(|it| it.effect),
+            );
             !parked.is_empty()
         });
         late

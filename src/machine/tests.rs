@@ -8,7 +8,8 @@ use crate::{Append, EventContext, Machine, Outcome, RejectedAppend, Scope, Shard
 /// A machine that sums numbers. The event 0 reads the sum and writes no record.
 struct Sum;
 
-/// A machine with one sum per letter. Each letter is its own scope, and an uppercase letter is a query.
+/// A machine with one sum per letter. Each letter is its own scope, and an uppercase letter is a query. A write
+/// appends two identical records, so it adds its number twice.
 #[derive(Default)]
 struct Letters {
     /// The letter of each rejected record, in order.
@@ -38,16 +39,16 @@ impl Machine for Letters {
     type Effect = String;
 
     fn decide(&mut self, sums: &Self::State, _: EventContext, (letter, n): (char, i64)) -> Outcome<Self> {
-        let small = letter.to_ascii_lowercase();
-        let sum = sums.get(&small).copied().unwrap_or_default() + n;
-        let records = if n == 0 { vec![] } else { vec![(small, n); 2] };
+        let lowercase = letter.to_ascii_lowercase();
+        let sum = sums.get(&lowercase).copied().unwrap_or_default() + n;
+        let records = if n == 0 { vec![] } else { vec![(lowercase, n); 2] };
         let effects = vec![format!("{letter}{sum}")];
-        Outcome { records, effects, atomic: false, scope: Scope::Part(small.into()) }
+        Outcome { records, effects, atomic: false, scope: Scope::Part(lowercase.into()) }
     }
 
     fn on_append_rejected(&mut self, _: &Self::State, _: EventContext, rejected: &[(char, i64)]) -> Vec<String> {
         self.rejected.extend(rejected.iter().map(|(letter, _)| letter));
-        vec!["parked in soft state".to_owned()]
+        vec!["effect of the rejection".to_owned()]
     }
 
     fn is_query((letter, _): &(char, i64)) -> bool {
@@ -104,11 +105,11 @@ fn parked_responses_time_out_without_reverting_their_records() {
 }
 
 #[test]
-fn the_machine_reverts_rejected_records() {
+fn rejected_records_are_reverted_and_reported_to_the_machine() {
     let mut shard = Shard::new(Letters::default());
     let reject = |written| move |_: &Append<_>| Err(RejectedAppend { written, error: "full" });
     let rejected = shard.on_event_written(Timestamp(0), ('a', 1), reject(0));
-    assert_eq!(rejected, Err((vec!["a1".to_owned(), "parked in soft state".to_owned()], "full")));
+    assert_eq!(rejected, Err((vec!["a1".to_owned(), "effect of the rejection".to_owned()], "full")));
     assert_eq!((shard.next_offset(), shard.latest().len()), (Offset(0), 0));
     assert!(shard.on_event_written(Timestamp(0), ('b', 1), reject(1)).is_err());
     assert_eq!(
@@ -118,7 +119,7 @@ fn the_machine_reverts_rejected_records() {
     );
     assert_eq!(shard.machine().rejected, ['a', 'a', 'b']);
     let append = shard.on_event(Timestamp(0), ('c', 1)).append.unwrap();
-    assert_eq!(shard.on_append_rejected(Timestamp(0), &append), ["c1", "parked in soft state"]);
+    assert_eq!(shard.on_append_rejected(Timestamp(0), &append), ["c1", "effect of the rejection"]);
     assert_eq!((shard.next_offset(), shard.machine().rejected.len()), (Offset(1), 5));
 }
 
@@ -183,19 +184,23 @@ fn a_rejected_append_reverts_its_decision() {
 fn effects_are_released_at_once_if_the_append_commits_their_records() {
     let mut shard = Shard::new(Sum);
     let now = Timestamp(0);
-    let all =
+    let commit_all =
         |append: &crate::Append<i64>| Ok::<_, RejectedAppend<&str>>(append.base.plus(append.records.len() as i64));
-    let none = |append: &crate::Append<i64>| Ok::<_, RejectedAppend<&str>>(append.base);
-    assert_eq!(shard.on_event_written(now, 5, all), Ok(vec!["5 at 0".to_owned()]));
-    assert_eq!(shard.on_event_written(now, 2, none), Ok(vec![]));
-    assert_eq!(shard.on_event_written(now, 0, none), Ok(vec![]), "the read should wait for the uncommitted record");
+    let commit_none = |append: &crate::Append<i64>| Ok::<_, RejectedAppend<&str>>(append.base);
+    assert_eq!(shard.on_event_written(now, 5, commit_all), Ok(vec!["5 at 0".to_owned()]));
+    assert_eq!(shard.on_event_written(now, 2, commit_none), Ok(vec![]));
+    assert_eq!(
+        shard.on_event_written(now, 0, commit_none),
+        Ok(vec![]),
+        "the read should wait for the uncommitted record"
+    );
     assert_eq!((*shard.committed(), *shard.latest(), shard.next_offset()), (5, 7, Offset(2)));
     assert_eq!(
         shard.on_event_written(now, 1, |_| Err(RejectedAppend { written: 0, error: "full" })),
         Err((vec!["8 at 2".to_owned()], "full"))
     );
     assert_eq!((*shard.committed(), *shard.latest(), shard.next_offset()), (5, 7, Offset(2)));
-    let released = shard.on_event_written(now, 4, all).unwrap();
+    let released = shard.on_event_written(now, 4, commit_all).unwrap();
     assert_eq!(released, ["7 at 1", "7 at 2", "11 at 2"], "the effects of earlier records should be released first");
     assert_eq!((*shard.committed(), *shard.latest()), (11, 11));
 }
@@ -204,10 +209,10 @@ fn effects_are_released_at_once_if_the_append_commits_their_records() {
 fn resigning_restores_the_committed_state() {
     let mut shard = Shard::new(Sum);
     let now = Timestamp(0);
-    let all = |append: &crate::Append<i64>| Ok::<_, RejectedAppend<&str>>(append.base.plus(1));
-    let none = |_: &crate::Append<i64>| Ok::<_, RejectedAppend<&str>>(Offset(1));
-    assert!(shard.on_event_written(now, 5, all).is_ok());
-    assert!(shard.on_event_written(now, 2, none).is_ok() && shard.on_event_written(now, 3, none).is_ok());
+    let commit_all = |append: &crate::Append<i64>| Ok::<_, RejectedAppend<&str>>(append.base.plus(1));
+    let commit_none = |_: &crate::Append<i64>| Ok::<_, RejectedAppend<&str>>(Offset(1));
+    assert!(shard.on_event_written(now, 5, commit_all).is_ok());
+    assert!(shard.on_event_written(now, 2, commit_none).is_ok() && shard.on_event_written(now, 3, commit_none).is_ok());
     assert_eq!(shard.on_resigned(), ["7 at 1", "10 at 2"]);
     assert_eq!((*shard.latest(), shard.next_offset()), (5, Offset(1)));
 }

@@ -47,7 +47,7 @@ impl<M: Machine> Transcript<M> {
         self.effects(effects)
     }
 
-    /// Returns the transcript since the last call.
+    /// Returns the transcript so far, and clears it.
     pub fn text(&mut self) -> String {
         std::mem::take(&mut self.text)
     }
@@ -67,7 +67,7 @@ impl<M: Machine> Transcript<M> {
     }
 }
 
-/// Newtypes and `Some`, whose names only clutter a transcript.
+/// The wrappers that `terse` omits: `Some` and common newtypes.
 const WRAPPERS: &[&str] = &[
     "Some(",
     "BrokerEpoch(",
@@ -88,11 +88,11 @@ pub fn terse(value: &impl Debug) -> String {
     let mut out = String::new();
     let mut rest = text.as_str();
     let mut open = Vec::new(); // For each open parenthesis, whether it is shown.
-    let mut in_text = false;
+    let mut in_string = false;
     while let Some(c) = rest.chars().next() {
         let starts_word = !out.ends_with(|c: char| c.is_alphanumeric() || c == '_');
         let wrapper = WRAPPERS.iter().find_map(|wrapper| rest.strip_prefix(wrapper)).filter(|_| starts_word);
-        if let (Some(inside), false) = (wrapper, in_text) {
+        if let (Some(inside), false) = (wrapper, in_string) {
             open.push(false);
             rest = inside;
             continue;
@@ -100,18 +100,18 @@ pub fn terse(value: &impl Debug) -> String {
         let mut length = c.len_utf8();
         let shown = match c {
             '"' => {
-                in_text = !in_text;
+                in_string = !in_string;
                 true
             }
-            '\\' if in_text => {
+            '\\' if in_string => {
                 length += rest.chars().nth(1).map_or(0, char::len_utf8);
                 true
             }
-            '(' if !in_text => {
+            '(' if !in_string => {
                 open.push(true);
                 true
             }
-            ')' if !in_text => open.pop().unwrap_or(true),
+            ')' if !in_string => open.pop().unwrap_or(true),
             _ => true,
         };
         let (head, tail) = rest.split_at(length);

@@ -77,8 +77,8 @@ impl Delta {
             Record::Partition(record) => self.partition(record.topic_id, record.partition_id),
             Record::PartitionChange(record) => self.partition(record.topic_id, record.partition_id),
             Record::ClearElr(record) => {
-                let all = record.topic_name.is_empty();
-                for topic in before.topics().filter(|topic| all || topic.name == record.topic_name) {
+                let all_topics = record.topic_name.is_empty();
+                for topic in before.topics().filter(|topic| all_topics || topic.name == record.topic_name) {
                     let changed = topic.partitions.iter().filter(|(_, partition)| partition.has_elr());
                     changed.for_each(|(index, _)| self.partition(topic.id, *index));
                 }
@@ -107,8 +107,8 @@ impl Delta {
         for topic in old.topics() {
             match new.topic_by_id(topic.id) {
                 None => drop(topics.insert(topic.id, topic.partitions.keys().copied().collect())),
-                Some(now) if now != topic => {
-                    drop(topics.insert(topic.id, changed(&topic.partitions, &now.partitions)));
+                Some(new_topic) if new_topic != topic => {
+                    drop(topics.insert(topic.id, changed(&topic.partitions, &new_topic.partitions)));
                 }
                 Some(_) => {}
             }
@@ -154,7 +154,7 @@ impl Delta {
 }
 
 fn changed<K: Ord + Clone, V: PartialEq>(old: &Map<K, V>, new: &Map<K, V>) -> BTreeSet<K> {
-    let gone_or_other = old.iter().filter(|(key, value)| new.get(key) != Some(value)).map(|(key, _)| key);
-    let fresh = new.keys().filter(|key| old.get(key).is_none());
-    gone_or_other.chain(fresh).cloned().collect()
+    let removed_or_changed = old.iter().filter(|(key, value)| new.get(key) != Some(value)).map(|(key, _)| key);
+    let added = new.keys().filter(|key| old.get(key).is_none());
+    removed_or_changed.chain(added).cloned().collect()
 }

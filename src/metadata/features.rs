@@ -11,8 +11,7 @@ pub struct Feature {
     pub min: i16,
     /// The highest supported level.
     pub max: i16,
-    /// In a new cluster, the feature defaults to `max` if `metadata.version` is at least this value, and otherwise to
-    /// 0.
+    /// The lowest `metadata.version` at which the feature's default level is `max` rather than 0.
     pub default_since: i16,
 }
 

@@ -21,7 +21,7 @@ const MAX_LISTED: usize = 20;
 /// own AlterPartition requests, so one incident can span several batches.
 const MERGED_MS: i64 = 1_000;
 
-/// The cause of a change of leaders or ISRs. A change in a node's state is recorded even if it affects no partition.
+/// The cause of a `Change`: a node event or a partition event. Node events are recorded even if no partition changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
     /// A controller became the active one, in this leader epoch.
@@ -54,10 +54,10 @@ pub enum Cause {
     Elected,
 }
 
-/// The partitions that changed in one batch with the same cause.
+/// An entry in the history: a cause and the partitions that it changed. It can span several batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The time of the batch in the metadata log.
+    /// The timestamp of the change's first batch in the metadata log.
     pub time: Timestamp,
     /// The cause.
     pub cause: Cause,
@@ -150,10 +150,10 @@ impl History {
                 Reason::Left(id) => self.brokers.get(&id).copied().unwrap_or(Cause::IsrShrunk),
                 Reason::Returned(id) => self.brokers.get(&id).copied().unwrap_or(Cause::Elected),
             };
-            let sum = by_cause.entry(cause).or_default();
-            sum.0 += partitions;
-            sum.1.extend(listed);
-            sum.1.truncate(MAX_LISTED);
+            let (total, all_listed) = by_cause.entry(cause).or_default();
+            *total += partitions;
+            all_listed.extend(listed);
+            all_listed.truncate(MAX_LISTED);
         }
         self.brokers.clear();
         for (cause, (partitions, listed)) in by_cause {
@@ -223,12 +223,12 @@ impl History {
 /// replicas change.
 fn reason(old: &Partition, record: &PartitionChangeRecord, leader: NodeId, isr: &[NodeId]) -> Option<Reason> {
     let known = |cause| Some(Reason::Known(cause));
-    let left = old.isr.iter().find(|id| !isr.contains(id));
+    let removed_from_isr = old.isr.iter().find(|id| !isr.contains(id));
     if record.leader_recovery_state == 1 {
         known(Cause::UncleanElection)
     } else if record.replicas.is_some() || record.adding_replicas.is_some() || record.removing_replicas.is_some() {
         known(Cause::Reassigned)
-    } else if let Some(id) = left {
+    } else if let Some(id) = removed_from_isr {
         Some(Reason::Left(*id))
     } else if leader == NodeId::NONE && old.leader != NodeId::NONE {
         Some(Reason::Left(old.leader))

@@ -4,9 +4,9 @@
 //!   (`MetadataRecordSerde`).
 //! - [`Image::replay`] applies records one at a time. Publish only [`Image::visible`], which excludes open
 //!   metadata transactions.
-//! - [`Delta::between`] compares two images (`MetadataDelta`), and [`Delta::replay`] finds the same changes record by
-//!   record.
-//! - [`Image::to_records`] returns the records of a snapshot.
+//! - [`Delta::between`] computes the changes between two images (`MetadataDelta`). [`Delta::replay`] collects changes
+//!   incrementally instead, one record at a time.
+//! - [`Image::to_records`] converts an image to records, for writing a snapshot.
 //! - [`MetadataVersion`] decides which records, and which versions of them, a cluster may use.
 
 pub mod delta;
@@ -26,5 +26,5 @@ pub use image::{Acls, ConfigResource, Image, Partition, QuotaEntity, ResourceTyp
 pub use record::{Record, RecordError};
 pub use version::MetadataVersion;
 
-/// A persistent ordered map. Clones share their entries.
+/// A copy-on-write ordered map. Clones share their entries.
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;

@@ -30,7 +30,7 @@ pub enum RecordError {
         /// The cause.
         source: DecodeError,
     },
-    /// The frame is malformed.
+    /// The header (frame version, record type and record version) is malformed.
     #[error("malformed metadata record header: {0}")]
     Header(#[from] DecodeError),
 }
@@ -62,15 +62,15 @@ macro_rules! records {
             }
 
             fn decode_body(input: &mut Bytes, key: u32, version: u32) -> Result<Self, RecordError> {
-                let number = i16::try_from(version).unwrap_or(i16::MAX);
+                let schema_version = i16::try_from(version).unwrap_or(i16::MAX);
                 match key {
                     $( key if key == <$record as Message>::LAYOUT.key as u32 => {
-                        let source = |source| RecordError::Body { name: stringify!($record), version, source };
-                        let record = $record::decode_body(input, number).map_err(source)?;
+                        let body_error = |source| RecordError::Body { name: stringify!($record), version, source };
+                        let record = $record::decode_body(input, schema_version).map_err(body_error)?;
                         if input.is_empty() {
                             Ok(Self::$name(record))
                         } else {
-                            Err(source(DecodeError::Trailing(input.len())))
+                            Err(body_error(DecodeError::Trailing(input.len())))
                         }
                     } )*
                     key => Err(RecordError::Key(key)),

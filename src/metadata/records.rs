@@ -1,4 +1,4 @@
-//! All metadata records of Kafka 4.3, in the notation of [`wire::schema`](mod@wire::schema).
+//! All metadata records of Kafka 4.3, declared with the `schema!` macro of [`wire::schema`](mod@wire::schema).
 
 mod cluster;
 mod configs;

@@ -50,15 +50,15 @@ impl Image {
             record.topic_id = topic.id;
             record.partition_id = *index;
             if !with_directories && record.directories.iter().all(|it| *it == Uuid::MIGRATING_DIR) {
-                record.directories.clear(); // Omit the directories: records before KIP-858 cannot encode them.
+                record.directories.clear(); // Record versions before KIP-858 cannot encode directories.
             }
             records.push(record.into());
         }
     }
 
     fn write_configs(&self, records: &mut Vec<Record>) {
-        for (resource, keys) in &self.configs {
-            records.extend(keys.iter().map(|(name, value)| {
+        for (resource, configs) in &self.configs {
+            records.extend(configs.iter().map(|(name, value)| {
                 ConfigRecord {
                     resource_type: resource.kind.0,
                     resource_name: resource.name.clone(),
@@ -72,7 +72,7 @@ impl Image {
     }
 
     fn write_quotas(&self, records: &mut Vec<Record>) {
-        for (entity, keys) in &self.client_quotas {
+        for (entity, quotas) in &self.client_quotas {
             let entity: Vec<_> = entity
                 .iter()
                 .map(|(kind, name)| EntityData {
@@ -81,7 +81,7 @@ impl Image {
                     ..Default::default()
                 })
                 .collect();
-            records.extend(keys.iter().map(|(key, value)| {
+            records.extend(quotas.iter().map(|(key, value)| {
                 let (entity, key, value) = (entity.clone(), key.clone(), *value);
                 ClientQuotaRecord { entity, key, value, ..Default::default() }.into()
             }));

@@ -78,10 +78,12 @@ impl MetadataVersion {
         CHANGES.iter().any(|level| (earlier.0 + 1..=self.0).contains(level))
     }
 
+    /// Returns the version of `PartitionRecord` to write.
     pub(crate) fn partition_record(self) -> i16 {
         i16::from(self.has_directories()) + i16::from(self.has_eligible_leader_replicas())
     }
 
+    /// Returns the version of `RegisterBrokerRecord` to write.
     pub(crate) fn register_broker_record(self) -> i16 {
         1 + i16::from(self.0 >= 8) + i16::from(self.has_directories()) + i16::from(self.has_cordoned_directories())
     }

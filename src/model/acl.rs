@@ -129,7 +129,7 @@ codes! {
 
 /// The name of the cluster resource.
 pub const CLUSTER: &str = "kafka-cluster";
-/// The wildcard that matches any name, principal or host.
+/// The wildcard that matches any resource name, principal name or host.
 pub const WILDCARD: &str = "*";
 
 impl ResourceType {
@@ -243,11 +243,11 @@ pub struct AclFilter {
 impl AclFilter {
     /// Returns true if an ACL matches all parts of the filter.
     pub fn matches(&self, acl: &Acl) -> bool {
-        let is_named = |filter: &Option<String>, value: &str| filter.as_deref().is_none_or(|filter| filter == value);
+        let accepts = |filter: &Option<String>, value: &str| filter.as_deref().is_none_or(|filter| filter == value);
         (self.resource_type == ResourceType::Any || self.resource_type == acl.resource_type)
             && self.matches_pattern(acl)
-            && is_named(&self.principal, &acl.principal)
-            && is_named(&self.host, &acl.host)
+            && accepts(&self.principal, &acl.principal)
+            && accepts(&self.host, &acl.host)
             && (self.operation == AclOperation::Any || self.operation == acl.operation)
             && (self.permission_type == AclPermissionType::Any || self.permission_type == acl.permission_type)
     }

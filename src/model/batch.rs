@@ -30,7 +30,7 @@ pub use iterate::{PartialRecord, for_each_partial_record, for_each_record};
 pub use patch::{patch_base_offset_and_epoch, patch_max_timestamp};
 pub use record::{Header, Headers, Payload, Record, Records, payload};
 
-/// Returns the CRC-32C (Castagnoli) of `bytes`, the checksum of batches and of Kafka's files.
+/// Returns the CRC-32C (Castagnoli) of `bytes`, the checksum used in record batches and producer snapshots.
 pub fn crc32c(bytes: &[u8]) -> u32 {
     ::crc32c::crc32c(bytes)
 }

@@ -4,10 +4,10 @@ use std::fmt;
 
 macro_rules! error_codes {
     ($( $code:literal $variant:ident $name:literal; )*) => {
-        /// An error code as sent to clients. A closed list, so that a match over it is exhaustive.
+        /// An error code as sent to clients. There is no variant for codes that Kafka 4.3 does not define.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
-        #[allow(missing_docs)] // Kafka's own names.
+        #[allow(missing_docs)] // The variants are named after Kafka's errors.
         pub enum ErrorCode {
             $( $variant = $code, )*
         }

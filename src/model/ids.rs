@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// A 128-bit id, written as 22 characters of URL-safe base64 without padding (`org.apache.kafka.common.Uuid`). All
-/// zeros is "none".
+/// A 128-bit id, written as 22 characters of URL-safe base64 without padding (`org.apache.kafka.common.Uuid`). The
+/// all-zero id means "none".
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uuid(pub uuid::Uuid);
 
@@ -62,7 +62,7 @@ impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let value = self.0.as_u128();
         let mut text = [0u8; 22];
-        // Write 21 digits of 6 bits each. The last digit holds the remaining 2 bits, padded with zeros on the right.
+        // The first 21 digits hold 6 bits each. The 22nd holds the remaining 2 bits, padded with zeros on the right.
         for (i, digit) in text.iter_mut().enumerate() {
             let shift = 122 - 6 * i as i32;
             let bits = if shift >= 0 { value >> shift } else { value << -shift };

@@ -2,7 +2,7 @@
 //! I/O, reads no clock, and is independent of API versions.
 //!
 //! Each kind of number has a type of its own, so that the compiler distinguishes an [`Offset`] from a [`LeaderEpoch`].
-//! Record batches are borrowed bytes ([`batch`]): nothing here owns a client's data.
+//! Record batches are views of borrowed bytes ([`batch`]): nothing here owns a client's data.
 
 pub mod acl;
 mod api_error;

@@ -81,7 +81,7 @@ impl ProducerEpoch {
     pub const NONE: Self = Self(-1);
 }
 
-/// The id and epoch of a transactional producer (`ProducerIdAndEpoch`).
+/// The id and epoch of a transactional producer (Kafka's `ProducerIdAndEpoch`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProducerIdAndEpoch {
     /// The producer id.

@@ -61,8 +61,8 @@ impl TopicName {
     }
 }
 
-/// Returns `name` with each `.` replaced by `_` (`Topic.unifyCollisionChars`). Two topics with the same result collide,
-/// because metric names do not distinguish these characters.
+/// Returns `name` with each `.` replaced by `_` (`Topic.unifyCollisionChars`). Two topic names collide if their keys
+/// are equal, because metric names do not distinguish these characters.
 pub fn collision_key(name: &str) -> String {
     name.replace('.', "_")
 }

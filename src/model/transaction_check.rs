@@ -1,4 +1,4 @@
-//! Checks that transactional appends must pass in addition to the producer epoch check (KIP-890).
+//! The checks that transactional appends must pass in addition to the producer epoch check (KIP-890).
 
 /// Identifies one verification of a transaction with its coordinator (`VerificationGuard`): a random number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,7 +22,7 @@ use crate::registry::Registry;
 use crate::transport::{ChannelBuilder, Transport};
 use crate::{ListenerSpec, PeerInfo, Service};
 
-/// Pause after a failed accept, as when the process is out of file descriptors.
+/// The delay after a failed accept, for example when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Number of connections that may be queued per handshake slot; further ones are closed. Each handshake in progress
 /// occupies one slot (see `Limits::max_handshakes`).
@@ -33,8 +33,8 @@ const QUEUE_FACTOR: usize = 10;
 struct PendingConnections {
     /// The number of handshakes in progress.
     started: usize,
-    /// Connections that wait for a handshake slot, with their arrival times. If they were left in the listener's
-    /// backlog, they would hold up clients from other addresses.
+    /// Connections that wait for a handshake slot, with their arrival times. They wait here rather than in the
+    /// listener's backlog, where they would hold up clients from other addresses.
     queued: VecDeque<(Stream, Instant)>,
 }
 
@@ -46,8 +46,8 @@ pub(crate) struct Acceptor {
     is_evictable: bool,
     listener: Listener,
     channel_builder: ChannelBuilder,
-    /// Handshakes in progress. Each returns the client's address, and the connection on success. Tasks that only
-    /// delay the close of a rejected connection return `None`.
+    /// Two kinds of tasks. A handshake returns the client's address and, on success, the connection. A task that delays
+    /// closing a rejected connection returns `None`.
     handshakes: JoinSet<Option<(IpAddr, Option<Transport>)>>,
     pending: BTreeMap<IpAddr, PendingConnections>,
     /// The time until which accepting is paused by the connection rate limit.
@@ -115,7 +115,7 @@ impl Acceptor {
     }
 
     /// Counts a new connection towards the connection rate quotas, and starts its handshake. Returns the connection if
-    /// it needs no handshake; `None` if the handshake is in progress or the connection was rejected.
+    /// it needs no handshake; `None` if the handshake is in progress or queued, or the connection was rejected.
     async fn accepted(&mut self, stream: Stream, registry: &Registry) -> Option<Transport> {
         let limits = registry.limits.load_full();
         let ip = stream.peer_addr().ip();

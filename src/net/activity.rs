@@ -89,12 +89,12 @@ impl Activity {
     }
 
     /// Returns whether `connections.max.idle.ms` has passed without a transfer, and the server is waiting for the
-    /// client.
+    /// client. `waits_for_server` is true if the client has requests in flight.
     pub(crate) fn is_idle(&self, now: u64, waits_for_server: bool, limits: &Limits) -> bool {
-        let Ok(most) = u64::try_from(limits.connections_max_idle_ms) else { return false };
+        let Ok(max_idle_ms) = u64::try_from(limits.connections_max_idle_ms) else { return false };
         let waits_for_client =
             !waits_for_server || self.write_since.load(Relaxed) != 0 || self.frame_since.load(Relaxed) != 0;
-        waits_for_client && self.idle_ms(now) > most
+        waits_for_client && self.idle_ms(now) > max_idle_ms
     }
 
     /// Returns whether the incomplete frame arrives too slowly, measured over about `frame_grace_ms`. Call it
@@ -140,22 +140,22 @@ mod tests {
         assert!(activity.is_idle(9_500, true, &limits), "a client that sends but does not read should count as idle");
         assert_eq!(activity.write_stall_ms(9_500), 1_500);
         activity.write_resumes();
-        let endless = Limits { connections_max_idle_ms: -1, ..limits };
-        assert!(!activity.is_idle(u64::MAX, false, &endless));
+        let never_idle = Limits { connections_max_idle_ms: -1, ..limits };
+        assert!(!activity.is_idle(u64::MAX, false, &never_idle));
 
         activity.frame_waits(10_000, 65_536);
-        assert!(!activity.frame_is_slow(12_000, &endless), "a frame should have a grace period of 2 s");
+        assert!(!activity.frame_is_slow(12_000, &never_idle), "a frame should have a grace period of 2 s");
         activity.frame_waits(12_500, 65_536 * 4);
-        assert!(!activity.frame_is_slow(13_000, &endless), "192 KiB in 3 s should be fast enough");
+        assert!(!activity.frame_is_slow(13_000, &never_idle), "192 KiB in 3 s should be fast enough");
         activity.frame_waits(14_000, 65_536 * 5);
-        assert!(!activity.frame_is_slow(15_000, &endless) && activity.frame_is_slow(15_001, &endless));
+        assert!(!activity.frame_is_slow(15_000, &never_idle) && activity.frame_is_slow(15_001, &never_idle));
         activity.frame_waits(15_100, 65_536 * 8);
-        assert!(!activity.frame_is_slow(17_100, &endless), "the average rate should be high enough again");
+        assert!(!activity.frame_is_slow(17_100, &never_idle), "the latest window should be fast enough");
         let age = activity.pause(17_100);
-        assert!(!activity.frame_is_slow(60_000, &endless), "a frame waiting for memory should not count as slow");
+        assert!(!activity.frame_is_slow(60_000, &never_idle), "a frame waiting for memory should not count as slow");
         activity.resume(60_000, age);
-        assert!(activity.frame_is_slow(62_001, &endless));
+        assert!(activity.frame_is_slow(62_001, &never_idle));
         activity.frame_completed();
-        assert!(!activity.frame_is_slow(90_000, &endless));
+        assert!(!activity.frame_is_slow(90_000, &never_idle));
     }
 }

@@ -25,7 +25,7 @@ impl BufferPool {
         Self { free: Mutex::default(), max_bytes }
     }
 
-    /// Returns the capacity of a buffer for `len` bytes.
+    /// Returns the capacity to allocate for `len` bytes.
     pub(crate) fn size_for(len: usize) -> usize {
         if len <= LARGEST { len.next_power_of_two().max(SMALLEST) } else { len }
     }
@@ -43,16 +43,16 @@ impl BufferPool {
     }
 
     fn take(&self, size: usize) -> Vec<u8> {
-        let free = class_of(size).and_then(|class| {
+        let pooled = class_of(size).and_then(|class| {
             let mut free = self.free.lock();
             let buffer = free.classes.get_mut(class).and_then(Vec::pop)?;
             free.bytes -= buffer.capacity();
             Some(buffer)
         });
-        free.unwrap_or_else(|| Vec::with_capacity(size))
+        pooled.unwrap_or_else(|| Vec::with_capacity(size))
     }
 
-    /// Returns a buffer to the pool.
+    /// Puts a buffer back into the pool. Frees it instead if the pool is full or its capacity is not a size class.
     pub(crate) fn release(&self, mut buffer: Vec<u8>) {
         let Some(class) = class_of(buffer.capacity()) else { return };
         buffer.clear();
@@ -78,17 +78,17 @@ mod tests {
     #[test]
     fn buffers_are_reused_up_to_the_limit() {
         let buffer_pool = BufferPool::new(300 << 10);
-        let mut one = Vec::new();
-        buffer_pool.resize(&mut one, BufferPool::size_for(70_000));
-        one.extend_from_slice(b"abc");
-        let old = one.as_ptr();
-        buffer_pool.resize(&mut one, BufferPool::size_for(200_000));
-        assert_eq!((&one[..], one.capacity()), (&b"abc"[..], 256 << 10));
-        let mut again = Vec::new();
-        buffer_pool.resize(&mut again, BufferPool::size_for(1));
-        assert_eq!((again.as_ptr(), again.len()), (old, 0), "the first buffer should be reused");
-        buffer_pool.release(one);
-        buffer_pool.release(again);
+        let mut first = Vec::new();
+        buffer_pool.resize(&mut first, BufferPool::size_for(70_000));
+        first.extend_from_slice(b"abc");
+        let old = first.as_ptr();
+        buffer_pool.resize(&mut first, BufferPool::size_for(200_000));
+        assert_eq!((&first[..], first.capacity()), (&b"abc"[..], 256 << 10));
+        let mut second = Vec::new();
+        buffer_pool.resize(&mut second, BufferPool::size_for(1));
+        assert_eq!((second.as_ptr(), second.len()), (old, 0), "the first buffer should be reused");
+        buffer_pool.release(first);
+        buffer_pool.release(second);
         assert_eq!(buffer_pool.free.lock().bytes, 256 << 10, "the pool should drop a buffer beyond its limit");
         assert_eq!(BufferPool::size_for(5_000_000), 5_000_000);
     }

@@ -17,7 +17,8 @@ pub(crate) struct Shared {
     pub(crate) responses: ResponseQueue,
     pub(crate) activity: Activity,
     pub(crate) registry: Arc<Registry>,
-    /// Memory held by a partly received request of at most `SMALL_FRAME` bytes.
+    /// Memory held by a partly received request in the read buffer. Requests larger than `SMALL_FRAME` get their own
+    /// buffers, which are counted separately.
     partial_bytes: AtomicU64,
     pub(crate) slot: Slot,
 }

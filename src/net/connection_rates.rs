@@ -48,7 +48,7 @@ impl ConnectionRates {
             return Admission::Serve(Duration::ZERO);
         }
         let (window, now) = (limits.connection_rate_window, uptime());
-        let to_time = |ms: i64| Duration::from_millis(ms.clamp(0, window.sample_ms()).unsigned_abs());
+        let capped_delay = |ms: i64| Duration::from_millis(ms.clamp(0, window.sample_ms()).unsigned_abs());
         let mut guard = self.0.lock();
         let rates = &mut *guard;
         if !limits.connection_creation_rate_per_ip.is_empty() {
@@ -61,20 +61,20 @@ impl ConnectionRates {
             let throttle_ms = rates.by_ip.record(client, 1.0, now);
             if throttle_ms > 0 {
                 rates.by_ip.record(client, -1.0, now);
-                return Admission::Reject(to_time(throttle_ms));
+                return Admission::Reject(capped_delay(throttle_ms));
             }
         }
         let record = |rate: &mut Rate, quota: u32, now: Timestamp| {
             rate.record(1.0, window, now);
             rate.throttle_ms(quota.into(), window, now)
         };
-        let of_server = match is_protected {
+        let server_delay_ms = match is_protected {
             true => 0,
             false => record(&mut rates.total, limits.max_connection_creation_rate, now),
         };
         let quota = limits.max_connection_creation_rate_per_listener.get(&**listener).copied().unwrap_or(u32::MAX);
-        let of_listener = record(rates.by_listener.entry(Arc::clone(listener)).or_default(), quota, now);
-        Admission::Serve(to_time(of_server.max(of_listener)))
+        let listener_delay_ms = record(rates.by_listener.entry(Arc::clone(listener)).or_default(), quota, now);
+        Admission::Serve(capped_delay(server_delay_ms.max(listener_delay_ms)))
     }
 }
 
@@ -100,14 +100,14 @@ mod tests {
                 (0..count).map(|_| rates.record(&limits, &listener.into(), is_protected, [10, 0, 0, ip].into()));
             admissions.last().unwrap()
         };
-        let (free, second) = (Admission::Serve(Duration::ZERO), Duration::from_secs(1));
+        let (no_delay, one_second) = (Admission::Serve(Duration::ZERO), Duration::from_secs(1));
         // Rates are averaged over at least 10 seconds, so a quota of 1 per second admits a burst of 10 connections.
-        assert_eq!(accept("A", false, 1, 10), free);
-        assert!(matches!(accept("A", false, 1, 1), Admission::Reject(time) if time > second / 2));
-        assert_eq!(accept("A", false, 2, 10), free);
-        assert!(matches!(accept("A", false, 2, 10), Admission::Serve(time) if time > second / 2));
-        assert!(matches!(accept("B", false, 2, 5), Admission::Serve(time) if time > second / 2));
-        assert_eq!(accept("BROKERS", true, 2, 100), free);
-        assert_eq!(rates.record(&Limits::default(), &"A".into(), false, [10, 0, 0, 1].into()), free);
+        assert_eq!(accept("A", false, 1, 10), no_delay);
+        assert!(matches!(accept("A", false, 1, 1), Admission::Reject(time) if time > one_second / 2));
+        assert_eq!(accept("A", false, 2, 10), no_delay);
+        assert!(matches!(accept("A", false, 2, 10), Admission::Serve(time) if time > one_second / 2));
+        assert!(matches!(accept("B", false, 2, 5), Admission::Serve(time) if time > one_second / 2));
+        assert_eq!(accept("BROKERS", true, 2, 100), no_delay);
+        assert_eq!(rates.record(&Limits::default(), &"A".into(), false, [10, 0, 0, 1].into()), no_delay);
     }
 }

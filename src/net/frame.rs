@@ -54,13 +54,13 @@ impl LargeFrame {
         (room > 0).then(|| (&mut self.bytes).limit(room))
     }
 
-    /// Grows the buffer, waiting for memory if necessary. The target size is twice the current capacity or
-    /// `largest_received` (the connection's largest frame so far), whichever is larger, but at most the frame's length.
-    /// The target is then rounded up by `BufferPool::size_for`.
+    /// Grows the buffer, waiting for memory if necessary. The target size is the largest of `INITIAL_LARGE_BUFFER`,
+    /// twice the current capacity, and `largest_received` (the connection's largest frame so far). It is capped at the
+    /// frame's length, and then rounded up by `BufferPool::size_for`.
     pub(crate) async fn grow(&mut self, largest_received: usize) {
         let capacity = self.bytes.capacity();
-        let needed = self.len.min(largest_received.max(INITIAL_LARGE_BUFFER).max(capacity * 2));
-        let size = BufferPool::size_for(needed);
+        let target = self.len.min(largest_received.max(INITIAL_LARGE_BUFFER).max(capacity * 2));
+        let size = BufferPool::size_for(target);
         self.permit.grow((size - capacity.min(size)) as u64).await;
         self.buffer_pool.resize(&mut self.bytes, size);
     }

@@ -1,7 +1,7 @@
 //! Listeners and client connections, like Kafka's `SocketServer`. This crate reads frames (length-prefixed requests),
 //! sends the responses in request order, and enforces connection and memory limits.
 //!
-//! How to drive it:
+//! Usage:
 //!
 //! 1. [`BoundListeners::bind`] binds all listeners. Their ports are known from then on, and clients may connect, but
 //!    are not served yet.
@@ -10,7 +10,7 @@
 //! 3. [`Server::failed`] completes if a listener fails for good; [`Server::stop`] sends pending responses, then
 //!    closes all connections.
 //!
-//! An [`acceptor`] for each listener completes the handshakes of its clients. A connection uses the [`transport`] for
+//! Each listener's [`acceptor`] accepts clients and completes TLS handshakes. A connection uses the [`transport`] for
 //! its listener's security protocol, and has two tasks: the [`reader`] splits the stream into frames and hands
 //! them to the service one after the other; the [`writer`] sends the responses in the order of the requests. The queue
 //! between the two tasks is in [`responses`]. Every limit is in [`limits`].

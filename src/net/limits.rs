@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 
-/// Limits that may change while the server runs: newly stored ones apply at once.
+/// Limits that may change while the server runs. Changes take effect at once.
 pub type SharedLimits = Arc<ArcSwap<Limits>>;
 
 /// A frame (a length-prefixed request) counts as small up to this size, and as large above it. Small frames share read
@@ -67,7 +67,7 @@ pub struct Limits {
     /// `connections.max.idle.ms`: a connection with no transfer in either direction for this long is closed, unless it
     /// waits for a response. A negative value disables this.
     pub connections_max_idle_ms: i64,
-    /// Requests of one connection that may be in flight at the same time.
+    /// Maximum number of requests in flight on one connection.
     pub requests_in_flight: usize,
     /// Maximum total size of the requests in flight on one connection; one request may exceed it.
     pub request_bytes_in_flight: u64,
@@ -83,7 +83,7 @@ pub struct Limits {
     /// Interval over which the transfer rate of an incomplete frame is measured. While the memory for requests is used
     /// up, connections slower than `frame_bytes_per_second` are closed.
     pub frame_grace_ms: u64,
-    /// Minimum transfer rate of an incomplete frame, in bytes per second.
+    /// Minimum transfer rate of an incomplete frame, in bytes per second. Applies only while request memory is used up.
     pub frame_bytes_per_second: u64,
 }
 

@@ -17,6 +17,7 @@ pub(crate) struct MemoryPool {
     used: AtomicU64,
     waiting: AtomicUsize,
     freed: Notify,
+    /// Held by the one frame that may exceed the limit.
     overdraft: Arc<Semaphore>,
 }
 
@@ -48,7 +49,7 @@ impl MemoryPool {
 
     fn release(&self, bytes: u64) {
         self.used.fetch_sub(bytes, Ordering::AcqRel);
-        // Orders the release before the check for waiters, so that no waiter misses the notification.
+        // Orders the subtraction before the check for waiters, so that no waiter misses the notification.
         std::sync::atomic::fence(Ordering::SeqCst);
         if self.waiting.load(Ordering::Relaxed) > 0 {
             self.freed.notify_waiters();
@@ -56,7 +57,7 @@ impl MemoryPool {
     }
 }
 
-/// Bytes allocated from the memory for requests. Dropping the permit releases them.
+/// Bytes allocated from a `MemoryPool`. Dropping the permit releases them.
 #[derive(Debug, Default)]
 pub struct Permit {
     pool: Option<Arc<MemoryPool>>,

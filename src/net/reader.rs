@@ -1,5 +1,5 @@
 //! The reading task of a connection: splits the stream into frames (length-prefixed requests) and hands them to the
-//! service. Small frames, up to `SMALL_FRAME` bytes, share a read buffer. Each large frame gets a buffer of its own.
+//! service. Frames of up to `SMALL_FRAME` bytes use the connection's read buffer. Each larger frame gets its own.
 
 use std::future::poll_fn;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -42,7 +42,7 @@ pub(crate) struct Reader<S: Service> {
 
 /// Reason why reading ends.
 enum End {
-    /// The client disconnected or sent an invalid length: pending responses are dropped.
+    /// The client disconnected, sent an invalid length or did not authenticate in time: pending responses are dropped.
     Close,
     /// Pending responses are still sent.
     Drain,
@@ -54,6 +54,7 @@ impl<S: Service> Reader<S> {
     pub(crate) fn new(read: ReadHalf, shared: Arc<Shared>, service: Arc<S>, connection: S::Connection) -> Self {
         let (buffer, read_size) = (BytesMut::new(), FIRST_READ);
         let login_ms = shared.registry.limits.load().login_ms;
+        // `request_max_bytes` returns `Some` only while the client has yet to authenticate.
         let login_deadline = service.request_max_bytes(&connection).map(|_| monotonic().plus_ms(login_ms));
         Self {
             read,
@@ -151,7 +152,7 @@ impl<S: Service> Reader<S> {
         }
     }
 
-    /// Reads once into the shared buffer. Returns without waiting if nothing has arrived and no frame is incomplete.
+    /// Reads once into the read buffer. Returns without waiting if nothing has arrived and no frame is incomplete.
     async fn fill(&mut self) -> Step {
         let received = self.buffer.len();
         if received == 0 {
@@ -187,7 +188,7 @@ impl<S: Service> Reader<S> {
         Continue(())
     }
 
-    /// Records a read. The end of the stream ends the connection.
+    /// Records a successful read as activity on the connection. Returns `Break` on EOF or an error.
     fn record_read(&self, read: std::io::Result<usize>) -> Step<usize> {
         match read {
             Ok(read @ 1..) => {
@@ -200,7 +201,7 @@ impl<S: Service> Reader<S> {
         }
     }
 
-    /// Hands a frame in the shared buffer to the service.
+    /// Hands a frame in the read buffer to the service.
     async fn small_frame(&mut self, len: usize) -> Step {
         self.frame_completed();
         let arrived = self.arrived();
@@ -233,8 +234,8 @@ impl<S: Service> Reader<S> {
             }
             let received = frame.received();
             if !self.buffer.is_empty() {
-                let some = self.buffer.len().min(frame.missing());
-                frame.put(&self.buffer.split_to(some));
+                let buffered = self.buffer.len().min(frame.missing());
+                frame.put(&self.buffer.split_to(buffered));
                 if self.buffer.is_empty() {
                     self.buffer = BytesMut::new();
                 }
@@ -249,7 +250,7 @@ impl<S: Service> Reader<S> {
         }
         self.shared.activity.frame_completed();
         self.largest = self.largest.max(len);
-        // Keep the next read small: more large frames may follow, and any of their bytes that land in the shared buffer
+        // Keep the next read small: more large frames may follow, and any of their bytes that land in the read buffer
         // must be copied.
         self.read_size = MIN_READ;
         let arrived = self.arrived();
@@ -261,7 +262,7 @@ impl<S: Service> Reader<S> {
         self.service.measures_requests().then(monotonic)
     }
 
-    /// Passes a request that arrived at `arrived` to the service, and its response to the writing task.
+    /// Passes a request to the service, and its response to the writing task.
     async fn hand_over(&mut self, frame: Frame, arrived: Option<Instant>) -> Step {
         let responses = &self.shared.responses;
         if !responses.register() {
@@ -289,7 +290,7 @@ impl<S: Service> Reader<S> {
         Continue(())
     }
 
-    /// Stops measuring the transfer rate of the frame in the shared buffer, and resets `partial_bytes`. Called when the
+    /// Stops measuring the transfer rate of the frame in the read buffer, and resets `partial_bytes`. Called when the
     /// frame is complete, or is about to be read as a large frame.
     fn frame_completed(&self) {
         self.shared.activity.frame_completed();

@@ -28,7 +28,7 @@ pub(crate) struct Registry {
     pub(crate) buffer_pool: Arc<BufferPool>,
     /// Memory held by small request frames that have been only partly received.
     pub(crate) partial_bytes: AtomicU64,
-    /// Limit for `partial_bytes`, above which slow connections are closed.
+    /// Limit for `partial_bytes`. Above it, connections that send their requests too slowly are closed.
     max_partial_bytes: u64,
     /// Memory held by the unsent responses of all connections.
     pub(crate) response_bytes: Arc<AtomicU64>,
@@ -234,8 +234,8 @@ impl Registry {
         }
     }
 
-    /// Returns all connections. Dropping the last reference to one calls [`Self::remove`], which locks `inner`, so do
-    /// not drop them while holding that lock.
+    /// Returns all connections. Do not drop the result while `inner` is locked: dropping the last reference to a
+    /// connection calls [`Self::remove`], which takes that lock.
     fn all(&self) -> Vec<Arc<Shared>> {
         let weak: Vec<_> = self.inner.lock().connections.values().cloned().collect();
         weak.iter().filter_map(Weak::upgrade).collect()

@@ -41,8 +41,8 @@ struct State {
 
 /// The state of a connection. It only moves forward, and may skip states:
 ///
-/// - `Open` -> `Stopping`: the server stops.
-/// - `Stopping` -> `Draining`: the writer has shut down reading, or the reader has ended.
+/// - `Open` -> `Stopping`: the server begins to shut down.
+/// - `Stopping` -> `Draining`: the writer has shut down the socket's read side, or the reader has ended.
 /// - `Open` -> `Draining`: the reader has ended, and pending responses are still sent.
 /// - any -> `Closed`: an error occurs, a limit is exceeded, or the shutdown grace period ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ pub(crate) enum Phase {
     /// Requests are read and handled.
     #[default]
     Open,
-    /// The server is stopping, so no more requests are handled. The writer has not shut down reading yet.
+    /// The server is stopping, so no more requests are handled. The socket's read side is still open.
     Stopping,
     /// The reader has ended or is about to; pending responses are still sent.
     Draining,
@@ -96,7 +96,7 @@ pub(crate) struct Batch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     Write,
-    /// Shut down reading, so that the reader sees the end of the stream; then continue.
+    /// Shut down the socket's read side, so that the reader sees the end of the stream; then continue.
     StopReading,
     End,
 }
@@ -154,9 +154,9 @@ impl ResponseQueue {
     pub(crate) fn push(&self, response: Response, request_bytes: u64, timer: Option<Timer>) {
         let bytes = in_memory(&response);
         self.total_bytes.fetch_add(bytes, Relaxed);
-        if let Response::Throttled(_, time) = &response {
+        if let Response::Throttled(_, throttle_time) = &response {
             // Mute now, or the reader would keep reading requests until the writer takes this response.
-            self.state.lock().mute(*time);
+            self.state.lock().mute(*throttle_time);
         }
         if let Some(timer) = &timer {
             timer.is_ready();
@@ -222,8 +222,8 @@ impl ResponseQueue {
                     }
                 },
             };
-            if let Response::Throttled(_, time) = &response {
-                state.mute(*time);
+            if let Response::Throttled(_, throttle_time) = &response {
+                state.mute(*throttle_time);
             }
             batch.add(response, entry.request_bytes);
             batch.timers.extend(timer);
@@ -314,8 +314,8 @@ impl Drop for ResponseQueue {
 }
 
 impl State {
-    fn mute(&mut self, time: Duration) {
-        self.muted_until = self.muted_until.max(Some(monotonic().plus(time)));
+    fn mute(&mut self, throttle_time: Duration) {
+        self.muted_until = self.muted_until.max(Some(monotonic().plus(throttle_time)));
     }
 }
 

@@ -23,7 +23,7 @@ pub struct ListenerSpec {
     pub name: String,
     /// Its address; port 0 lets the system choose one.
     pub address: SocketAddr,
-    /// Its certificate, if its security protocol is SSL or SASL_SSL.
+    /// Its TLS configuration, if its security protocol is SSL or SASL_SSL.
     pub tls: Option<ServerTls>,
     /// True for the inter-broker listener if there are other listeners too (Kafka's protected listener). It is exempt
     /// from `max.connections`.
@@ -56,9 +56,9 @@ impl BoundListeners {
         let mut acceptors = Vec::with_capacity(specs.len());
         let mut addresses = Vec::with_capacity(specs.len());
         for spec in specs {
-            let named = |e: io::Error| io::Error::new(e.kind(), format!("listener {}: {e}", spec.name));
-            let acceptor = Acceptor::bind(spec, options).map_err(named)?;
-            addresses.push(acceptor.local_addr().map_err(named)?);
+            let add_listener_name = |e: io::Error| io::Error::new(e.kind(), format!("listener {}: {e}", spec.name));
+            let acceptor = Acceptor::bind(spec, options).map_err(add_listener_name)?;
+            addresses.push(acceptor.local_addr().map_err(add_listener_name)?);
             acceptors.push(acceptor);
         }
         let tls = specs.iter().filter_map(|spec| spec.tls.clone()).collect();
@@ -81,15 +81,15 @@ impl BoundListeners {
         let tasks = Essential::default();
         let mut accepting = JoinSet::new();
         for acceptor in self.acceptors {
-            let accepted = acceptor.run(Arc::clone(&registry), Arc::clone(&service));
-            accepting.spawn(tasks.watch("listener", accepted));
+            let accept_loop = acceptor.run(Arc::clone(&registry), Arc::clone(&service));
+            accepting.spawn(tasks.watch("listener", accept_loop));
         }
         let mut ticking = JoinSet::new();
-        let ticked = Arc::clone(&registry);
+        let tick_registry = Arc::clone(&registry);
         ticking.spawn(tasks.watch("connection limits", async move {
             loop {
                 host::task::sleep(Duration::from_millis(TICK_MS)).await;
-                ticked.tick();
+                tick_registry.tick();
             }
         }));
         Server { registry, accepting, _ticking: ticking, tasks }

@@ -18,7 +18,7 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the state of a new connection. Called after the connection is accepted and passes the limit checks.
     fn connected(&self, peer: PeerInfo) -> Self::Connection;
 
-    /// Returns the maximum size of the next request in bytes, or `None` if the client has no authentication pending.
+    /// While the client is authenticating, returns the maximum size of its next request in bytes; otherwise `None`.
     /// Until this first returns `None`, the authentication deadline ([`crate::Limits::login_ms`]) applies too.
     fn request_max_bytes(&self, _connection: &Self::Connection) -> Option<i32> {
         None
@@ -53,7 +53,7 @@ pub struct PeerInfo {
     pub local: SocketAddr,
     /// The client's certificate in DER, if it presented one.
     pub certificate: Option<Vec<u8>>,
-    /// The number of the connection, unique within its [`crate::Server`].
+    /// A number that identifies the connection, unique within its [`crate::Server`].
     pub number: u64,
 }
 
@@ -75,8 +75,8 @@ pub enum Response {
     None,
     /// Chunks, sent in order; the first begins with the frame's length prefix.
     Chunks(Vec<Chunk>),
-    /// As [`Response::Chunks`], but the list may be empty. The connection is then muted for the given duration: no more
-    /// requests are read from it (KIP-219).
+    /// Send the chunks, if any, then mute the connection: no requests are read from it for the given duration
+    /// (KIP-219).
     Throttled(Vec<Chunk>, Duration),
     /// As [`Response::Chunks`]. The connection is closed afterwards.
     Last(Vec<Chunk>),

@@ -121,8 +121,10 @@ impl ReadHalf {
 }
 
 impl WriteHalf {
-    /// Writes some of the bytes and returns how many. On return they have reached the socket: the transport buffers
-    /// nothing. Set `more` if another write follows immediately. After a cancelled call the connection must be closed.
+    /// Returns the number of bytes written, which may be fewer than given. The written bytes have reached the socket:
+    /// the transport buffers nothing.
+    ///
+    /// Set `more` if another write follows immediately. After a cancelled call the connection must be closed.
     pub(crate) async fn write_vectored(&self, slices: &[IoSlice<'_>], more: bool) -> io::Result<usize> {
         match self {
             Self::Plaintext(half) => half.write_vectored(slices, more).await,

@@ -18,7 +18,7 @@ use crate::transport::WriteHalf;
 
 /// Maximum number of chunks in one system call.
 const MAX_SLICES: usize = 64;
-/// Maximum number of bytes to load into the page cache before sending a file chunk. Loading runs on another thread.
+/// Before each send from a file, up to this many bytes are loaded into the page cache on another thread.
 const READ_AHEAD: u64 = 512 << 10;
 
 /// Writes the responses of one connection.
@@ -99,11 +99,11 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the in-memory chunks at the front of the batch. Short file chunks are read into memory and sent with
-    /// them.
+    /// Passes the in-memory chunks at the front of the batch to a single write, then removes the bytes that were sent.
+    /// Short file chunks are read into memory and included in that write.
     async fn write_bytes(&mut self, batch: &mut Batch) -> io::Result<()> {
         let mut slices = Vec::with_capacity(batch.chunks.len().min(MAX_SLICES));
-        let mut more = false;
+        let mut file_follows = false;
         for chunk in batch.chunks.iter_mut().take(MAX_SLICES) {
             if let Chunk::File { file, position, len } = chunk
                 && *len <= INLINE_FILE
@@ -113,14 +113,14 @@ impl Writer {
             match chunk {
                 Chunk::Bytes(bytes) => slices.push(IoSlice::new(bytes)),
                 Chunk::File { .. } => {
-                    more = true;
+                    file_follows = true;
                     break;
                 }
             }
         }
         let mut sent = match slices.iter().all(|slice| slice.is_empty()) {
             true => 0,
-            false => record_progress(&self.shared, self.write.write_vectored(&slices, more)).await?,
+            false => record_progress(&self.shared, self.write.write_vectored(&slices, file_follows)).await?,
         };
         drop(slices);
         while let Some(Chunk::Bytes(bytes)) = batch.chunks.front_mut() {

@@ -50,8 +50,8 @@ pub(crate) fn first_batches(
     Proposal::new(bytes.into()).map_err(|e| StartError::Encode(e.to_string()))
 }
 
-/// Returns the activation records: the bootstrap records of a new cluster, or the abort of a transaction that the
-/// previous leader left open.
+/// Returns the activation records: an abort if the previous leader left a transaction open, then the bootstrap records
+/// if the cluster is new.
 fn activation(config: &QuorumConfig, image: &Image) -> Result<Vec<Record>, StartError> {
     let mut records: Vec<Record> = Vec::new();
     if image.in_transaction() {
@@ -61,22 +61,23 @@ fn activation(config: &QuorumConfig, image: &Image) -> Result<Vec<Record>, Start
     if image.visible().metadata_version().is_some() {
         return Ok(records);
     }
-    let mut first = bootstrap(&config.dir)?;
-    if features::level_of(&first, "eligible.leader.replicas.version").is_some_and(|level| level > 0) {
-        first.push(min_insync_replicas(config.min_insync_replicas));
+    let mut bootstrap_records = bootstrap(&config.dir)?;
+    if features::level_of(&bootstrap_records, "eligible.leader.replicas.version").is_some_and(|level| level > 0) {
+        bootstrap_records.push(min_insync_replicas(config.min_insync_replicas));
     }
-    if features::metadata_version(&first).has_transactions() {
+    if features::metadata_version(&bootstrap_records).has_transactions() {
         let name = Some("Bootstrap records".to_owned());
         records.push(BeginTransactionRecord { name, ..Default::default() }.into());
-        records.append(&mut first);
+        records.append(&mut bootstrap_records);
         records.push(EndTransactionRecord::default().into());
     }
-    records.append(&mut first);
+    records.append(&mut bootstrap_records);
     Ok(records)
 }
 
 /// Reads the bootstrap records of a new cluster from the formatted directory. Since Apache Kafka 4.4 they are in the
 /// bootstrap snapshot (KIP-1170); earlier versions write them to `bootstrap.checkpoint` (`BootstrapMetadata`).
+/// If neither file has any, returns the default bootstrap records.
 ///
 /// # Errors
 /// The records cannot be read, or have feature levels that this node does not support.

@@ -77,12 +77,12 @@ impl ActiveController {
         !self.in_flight.is_empty()
     }
 
-    /// Processes a group of events. Returns their records as proposals; the records of one event stay in one proposal.
+    /// Processes submitted events. Returns their records as proposals; the records of one event stay in one proposal.
     /// Submit the proposals to openraft in order, and call [`ActiveController::proposed`] for each. An event gets its
     /// reply at once if it produces no records and the reply depends on nothing uncommitted.
-    pub(crate) fn decide(&mut self, group: Vec<Submission>, now: Timestamp) -> Vec<Proposal> {
+    pub(crate) fn decide(&mut self, submissions: Vec<Submission>, now: Timestamp) -> Vec<Proposal> {
         let (mut proposals, mut bytes) = (Vec::new(), Vec::new());
-        for Submission { event, reply } in group {
+        for Submission { event, reply } in submissions {
             let to = Token(self.next_token);
             self.next_token += 1;
             self.pending.insert(to.0, reply);

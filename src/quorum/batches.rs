@@ -39,22 +39,22 @@ pub(crate) fn for_each<E: From<Damaged>>(
     from: Offset,
     mut each: impl FnMut(Offset, &Batch<'_>, Entry<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut at = from;
+    let mut batch_offset = from;
     for batch in Batches::new(bytes) {
-        let batch = batch.map_err(|e| Damaged::Batch(at, e))?;
-        at = batch.base_offset();
-        let damaged = |e| Damaged::Batch(at, e);
+        let batch = batch.map_err(|e| Damaged::Batch(batch_offset, e))?;
+        batch_offset = batch.base_offset();
+        let damaged = |e| Damaged::Batch(batch_offset, e);
         batch.check_crc().map_err(damaged)?;
         let payload = payload(&batch, 2 * MAX_BATCH).map_err(damaged)?;
         for record in payload.records() {
             let record = record.map_err(damaged)?;
-            let offset = at.plus(record.offset_delta.into());
+            let offset = batch_offset.plus(record.offset_delta.into());
             if offset < from {
                 continue;
             }
             if batch.is_control() {
                 let control = ControlRecord::of(&record).map_err(damaged)?;
-                if let Some(control) = Control::decode(control).map_err(|e| Damaged::Control(at, e))? {
+                if let Some(control) = Control::decode(control).map_err(|e| Damaged::Control(batch_offset, e))? {
                     each(offset, &batch, Entry::Control(control))?;
                 }
             } else {
@@ -80,20 +80,20 @@ pub(crate) fn control_batch(
     batch.build()
 }
 
-/// Packs metadata records into batches of at most `limit` bytes and `most` records each, with offsets from `base` on.
+/// Packs metadata records into batches limited by `max_bytes` and `max_records`. Offsets start at `base`.
 pub(crate) fn record_batches(
     base: Offset,
     epoch: LeaderEpoch,
     now: Timestamp,
     records: impl IntoIterator<Item = Bytes>,
-    (limit, most): (usize, i32),
+    (max_bytes, max_records): (usize, i32),
 ) -> Result<Vec<Bytes>, BatchError> {
     let mut out = Vec::new();
     let mut next = base;
     let mut batch = builder(base, epoch, false);
     for record in records {
         // Allow 20 bytes for the record's lengths and deltas. That is enough, since it has no key and no headers.
-        let full = batch.uncompressed_len() + record.len() + 20 > limit || batch.count() >= most;
+        let full = batch.uncompressed_len() + record.len() + 20 > max_bytes || batch.count() >= max_records;
         if full && !batch.is_empty() {
             out.push(std::mem::replace(&mut batch, builder(next, epoch, false)).build()?);
         }
@@ -130,13 +130,13 @@ mod tests {
         })
         .unwrap();
         assert_eq!(found, [(10, false), (11, true), (12, true), (13, true), (14, true), (15, true)]);
-        let mut later = 0;
+        let mut count = 0;
         for_each::<Damaged>(&bytes, Offset(14), |_, _, _| {
-            later += 1;
+            count += 1;
             Ok(())
         })
         .unwrap();
-        assert_eq!(later, 2, "earlier records should be skipped");
+        assert_eq!(count, 2, "earlier records should be skipped");
         bytes[100] ^= 1;
         assert!(for_each::<Damaged>(&bytes, Offset(0), |_, _, _| Ok(())).is_err());
     }

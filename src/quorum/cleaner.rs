@@ -72,7 +72,7 @@ impl Snapshots {
         }
     }
 
-    /// Removes the snapshots older than `id`. Called when the snapshot `id` replaces the log.
+    /// Removes the snapshots older than `id`. Called when the snapshot `id` is installed.
     pub(crate) fn remove_before(&mut self, dir: &Path, id: SnapshotId) -> io::Result<()> {
         for old in self.ids.extract_if(.., |old| *old < id) {
             snapshot::remove(dir, old)?;
@@ -80,7 +80,7 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Removes all snapshots except `id`. Called when the snapshot `id` replaces the log.
+    /// Removes all snapshots except `id`. Called when metadata inherited from Apache Kafka replaces the local log.
     pub(crate) fn remove_others(&mut self, dir: &Path, id: SnapshotId) -> io::Result<()> {
         for other in self.ids.extract_if(.., |other| *other != id) {
             snapshot::remove(dir, other)?;
@@ -91,21 +91,21 @@ impl Snapshots {
     /// Deletes the oldest snapshot, and the log up to the next snapshot, for as long as `metadata.max.retention.bytes`
     /// or `metadata.max.retention.ms` is exceeded. The latest snapshot is always kept.
     pub(crate) fn clean(&mut self, log: &MetadataLog, now: Timestamp) -> Result<(), CleanError> {
-        let mut sizes = 0;
+        let mut snapshots_size = 0;
         for id in &self.ids {
-            sizes += host::fs::metadata_len(self.dir.join(id.file_name()))?;
+            snapshots_size += host::fs::metadata_len(self.dir.join(id.file_name()))?;
         }
         while let [oldest, next, ..] = *self.ids.as_slice() {
             let path = self.dir.join(oldest.file_name());
-            let total = i64::try_from(sizes.saturating_add(log.size())).unwrap_or(i64::MAX);
-            let too_much = self.config.retention_bytes >= 0 && total > self.config.retention_bytes;
+            let total = i64::try_from(snapshots_size.saturating_add(log.size())).unwrap_or(i64::MAX);
+            let too_large = self.config.retention_bytes >= 0 && total > self.config.retention_bytes;
             let too_old = self.config.retention_ms >= 0
                 && now.ms_since(snapshot::last_contained(&path)?) > self.config.retention_ms;
-            if !too_much && !too_old {
+            if !too_large && !too_old {
                 break;
             }
-            sizes = sizes.saturating_sub(host::fs::metadata_len(&path)?);
-            // Delete the log prefix before the snapshot, so that a crash in between only leaves a redundant snapshot.
+            snapshots_size = snapshots_size.saturating_sub(host::fs::metadata_len(&path)?);
+            // Delete the log prefix first, then the snapshot: a crash in between only leaves a redundant snapshot.
             if next.end > Offset(0) {
                 log.delete_before(next.end, now)?;
             }

@@ -123,13 +123,13 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn array<T>(
         &mut self,
-        mut one: impl FnMut(&mut Self) -> Result<T, Malformed>,
+        mut read_element: impl FnMut(&mut Self) -> Result<T, Malformed>,
     ) -> Result<Vec<T>, Malformed> {
         let length = self.unsigned()?.checked_sub(1).ok_or(Malformed)?;
         // Do not preallocate: the length is untrusted.
         let mut out = Vec::new();
         for _ in 0..length {
-            out.push(one(self)?);
+            out.push(read_element(self)?);
         }
         Ok(out)
     }

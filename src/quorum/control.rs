@@ -21,7 +21,7 @@ pub struct Voter {
 /// A voter's endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Listener name, in capitals.
+    /// Listener name, in upper case.
     pub listener: String,
     /// Host name or address.
     pub host: String,
@@ -192,8 +192,8 @@ mod tests {
 
     #[test]
     fn leader_change_v1_is_decoded_and_transaction_markers_are_skipped() {
-        let newer = "0001 00000007 02 00000007 3aefe0e7f4a548f5adf2700c4f959031 00 01 00";
-        let change = decode(2, &hex(newer)).unwrap();
+        let v1 = "0001 00000007 02 00000007 3aefe0e7f4a548f5adf2700c4f959031 00 01 00";
+        let change = decode(2, &hex(v1)).unwrap();
         assert_eq!(
             change,
             Some(Control::LeaderChange { leader: NodeId(7), voters: vec![NodeId(7)], granting: vec![] })

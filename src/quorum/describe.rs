@@ -58,7 +58,7 @@ impl Quorum {
             VoterState {
                 id: *id,
                 directory_id,
-                log_end: matched.and_then(|id| journal.position_of(id)).map_or(Offset(-1), |position| position.end),
+                log_end: matched.and_then(|last| journal.position_of(last)).map_or(Offset(-1), |position| position.end),
                 last_fetch: contact.map_or(Timestamp::NONE, |contact| contact.fetched),
                 last_caught_up: contact.and_then(|contact| contact.caught_up).unwrap_or(Timestamp::NONE),
             }

@@ -2,9 +2,9 @@
 //! controller when the Raft leader changes.
 //!
 //! A *follower* becomes the *leader* when openraft elects it, and the *active controller* once the first records of its
-//! epoch are committed. It resigns when the term or the leader changes. It also resigns if a proposal is not applied;
-//! if it is still the leader, it then becomes active again, starting from the committed state. An active controller
-//! that cannot reach a majority keeps its state, but rejects events.
+//! epoch are committed. It stops being active (*resigns*) when the term or the leader changes, or when a proposal
+//! fails. If it is still the leader, it then becomes active again, starting from the committed state. An active
+//! controller that cannot reach a majority keeps its state, but rejects events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +44,7 @@ pub(crate) struct Driver {
     pub(crate) voters: VoterSet,
     pub(crate) status: Arc<watch::Sender<Status>>,
     pub(crate) commit_times: Arc<Histogram>,
+    /// Creates a new controller each time this node becomes active.
     pub(crate) controller: Box<dyn FnMut() -> Controller + Send>,
     /// True while this node is the leader of the current term.
     pub(crate) leads: bool,
@@ -75,18 +76,18 @@ impl Driver {
         ),
     ) -> Result<DriverExit, String> {
         let mut metrics = self.raft.metrics();
-        let heartbeat = self.peers.election.heartbeat_ms();
-        let mut tick = clock::monotonic().plus_ms(heartbeat);
+        let heartbeat_ms = self.peers.election.heartbeat_ms();
+        let mut next_tick = clock::monotonic().plus_ms(heartbeat_ms);
         let mut next_housekeeping = clock::monotonic().plus_ms(HOUSEKEEPING_MS);
         let mut running = true;
         loop {
-            let seen = metrics.borrow_and_update().clone();
-            self.on_metrics(&seen).await?;
+            let raft_state = metrics.borrow_and_update().clone();
+            self.on_metrics(&raft_state).await?;
             // Take events only while the controller has capacity. Without a majority, no proposal completes to free
             // capacity, so take the events regardless and reject them.
-            let room = !self.status.borrow().majority
+            let takes_events = !self.status.borrow().majority
                 || self.active_controller.as_ref().is_none_or(ActiveController::has_capacity);
-            let mut group = Vec::new();
+            let mut events = Vec::new();
             tokio::select! {
                 biased;
                 _ = &mut *stopped, if running => {
@@ -100,18 +101,18 @@ impl Driver {
                 done = finished(&mut self.housekeeping) => done?,
                 committed = next_commit(&mut self.active_controller) => if !committed { self.resign() },
                 changed = metrics.changed() => if changed.is_err() { return Err("openraft stopped".to_owned()) },
-                count = submissions.recv_many(&mut group, MAX_GROUP), if room => {
+                count = submissions.recv_many(&mut events, MAX_GROUP), if takes_events => {
                     if count == 0 { break }
-                    self.decide(group).await?;
+                    self.decide(events).await?;
                 }
-                () = task::sleep_until(tick) => {}
+                () = task::sleep_until(next_tick) => {}
             }
             self.check_quorum();
             // Check the clock after every wakeup, so that periodic work stays on schedule however many events arrive.
             let now = clock::monotonic();
-            if now >= tick {
-                tick = now.plus_ms(heartbeat);
-                self.purge_journal(&seen).await?;
+            if now >= next_tick {
+                next_tick = now.plus_ms(heartbeat_ms);
+                self.purge_journal(&raft_state).await?;
             }
             if self.begin_housekeeping(now, now >= next_housekeeping) {
                 next_housekeeping = now.plus_ms(HOUSEKEEPING_MS);
@@ -121,10 +122,10 @@ impl Driver {
     }
 
     /// Updates this node's role after a change in openraft's state.
-    async fn on_metrics(&mut self, seen: &Metrics) -> Result<(), String> {
-        seen.running_state.as_ref().map_err(ToString::to_string)?;
-        let leads = seen.state == ServerState::Leader && seen.current_leader == Some(seen.id);
-        let epoch = raft::epoch_of(seen.current_term);
+    async fn on_metrics(&mut self, raft_state: &Metrics) -> Result<(), String> {
+        raft_state.running_state.as_ref().map_err(ToString::to_string)?;
+        let leads = raft_state.state == ServerState::Leader && raft_state.current_leader == Some(raft_state.id);
+        let epoch = raft::epoch_of(raft_state.current_term);
         if self.active_controller.as_ref().is_some_and(|active_controller| !leads || active_controller.epoch() != epoch)
         {
             self.resign();
@@ -133,7 +134,7 @@ impl Driver {
             self.peers.begin_term();
         }
         self.leads = leads;
-        let leader = seen.current_leader.map(raft::node_id);
+        let leader = raft_state.current_leader.map(raft::node_id);
         self.update_status(|status| {
             status.epoch = epoch;
             status.leader = leader.filter(|_| status.majority || !leads);
@@ -141,30 +142,30 @@ impl Driver {
         // Become active only once an entry of this term is applied: by then, all entries of earlier terms are too.
         if leads
             && self.active_controller.is_none()
-            && seen.last_applied.is_some_and(|id| raft::term(&id) == seen.current_term)
+            && raft_state.last_applied.is_some_and(|id| raft::term(&id) == raft_state.current_term)
         {
-            self.become_active(epoch, seen.current_term).await?;
+            self.become_active(epoch, raft_state.current_term).await?;
         }
         Ok(())
     }
 
-    /// Makes this node the active controller: first writes the activation records, and once they are committed starts
-    /// to process events.
+    /// Takes the next step towards making this node the active controller. The first call in a term proposes the
+    /// activation records. A later call starts the controller, once they are committed and published.
     async fn become_active(&mut self, epoch: model::LeaderEpoch, term: u64) -> Result<(), String> {
-        let at = { self.state_machine.lock().mark().position };
-        if at.epoch == epoch && at.end != self.status.borrow().end {
+        let position = { self.state_machine.lock().mark().position };
+        if position.epoch == epoch && position.end != self.status.borrow().end {
             // Wait until the image with the activation records is published: anyone who sees this node as active must
             // also see those records.
             return Ok(());
         }
-        if at.epoch != epoch {
-            if self.activation.as_ref().is_some_and(|(of, _)| *of == term) {
+        if position.epoch != epoch {
+            if self.activation.as_ref().is_some_and(|(started_term, _)| *started_term == term) {
                 return Ok(());
             }
             let activation = {
                 let state_machine = self.state_machine.lock();
-                let granting = self.peers.granted(term);
-                activation::first_batches(&self.config, &state_machine, &self.voters, granting, epoch, clock::now())
+                let voted_for_us = self.peers.granted(term);
+                activation::first_batches(&self.config, &state_machine, &self.voters, voted_for_us, epoch, clock::now())
             };
             let activation = activation.map_err(|e| e.to_string())?;
             self.activation = Some((term, self.raft.client_write_ff(activation).await.map_err(|e| e.to_string())?));
@@ -177,7 +178,7 @@ impl Driver {
         };
         let commit_times = self.commit_times.clone();
         self.active_controller = Some(ActiveController::begin(epoch, (self.controller)(), image, end, commit_times));
-        tracing::info!(node = self.config.node_id.0, epoch = epoch.0, "is the active controller");
+        tracing::info!(node = self.config.node_id.0, epoch = epoch.0, "this node is the active controller");
         self.update_status(|status| status.active = status.majority);
         Ok(())
     }
@@ -187,7 +188,7 @@ impl Driver {
             tracing::info!(
                 node = self.config.node_id.0,
                 epoch = active_controller.epoch().0,
-                "is no longer the active controller"
+                "this node is no longer the active controller"
             );
             let leader = self.leader();
             active_controller.fail_pending(&SubmitError::NotController { leader });
@@ -195,7 +196,7 @@ impl Driver {
         self.update_status(|status| status.active = false);
     }
 
-    async fn decide(&mut self, group: Vec<Submission>) -> Result<(), String> {
+    async fn decide(&mut self, events: Vec<Submission>) -> Result<(), String> {
         let rejection = if !self.status.borrow().majority {
             Some(SubmitError::NoMajority)
         } else if self.active_controller.is_none() {
@@ -205,7 +206,7 @@ impl Driver {
         };
         let (None, Some(mut active_controller)) = (&rejection, self.active_controller.take_if(|_| rejection.is_none()))
         else {
-            for submission in group {
+            for submission in events {
                 let error = rejection.clone().unwrap_or(SubmitError::NotController { leader: None });
                 let _ = submission.reply.send(Err(error));
             }
@@ -213,7 +214,7 @@ impl Driver {
         };
         // Process the events on a blocking thread, because one event may change ten thousand partitions.
         let decided = task::blocking(move || {
-            let proposals = active_controller.decide(group, clock::now());
+            let proposals = active_controller.decide(events, clock::now());
             (active_controller, proposals)
         });
         let (mut active_controller, proposals) = decided.await.map_err(|e| e.to_string())?;
@@ -233,35 +234,35 @@ impl Driver {
             self.update_status(|status| status.majority = true);
             return;
         }
-        let fresh = self.peers.majority_within(clock::monotonic(), self.peers.majority_ms());
+        let has_majority = self.peers.majority_within(clock::monotonic(), self.peers.majority_ms());
         let is_active = self.active_controller.is_some();
-        if !fresh && let Some(active_controller) = &mut self.active_controller {
+        if !has_majority && let Some(active_controller) = &mut self.active_controller {
             active_controller.fail_pending(&SubmitError::NoMajority);
         }
         self.update_status(|status| {
-            if status.majority != fresh {
-                tracing::warn!(fresh, "contact with a majority of the voters has changed");
+            if status.majority != has_majority {
+                tracing::warn!(has_majority, "contact with a majority of the voters was lost or regained");
             }
-            status.majority = fresh;
+            status.majority = has_majority;
             // Report this node as the active controller only while it passes the quorum check.
-            status.active = fresh && is_active;
-            if !fresh {
+            status.active = has_majority && is_active;
+            if !has_majority {
                 status.leader = None;
             }
         });
     }
 
     /// Purges the oldest applied entries once the journal exceeds [`JOURNAL_LIMITS`].
-    async fn purge_journal(&mut self, seen: &Metrics) -> Result<(), String> {
+    async fn purge_journal(&mut self, raft_state: &Metrics) -> Result<(), String> {
         let journal = self.store.journal();
         let Some(upto) = journal.purgeable(JOURNAL_LIMITS.0, JOURNAL_LIMITS.1) else { return Ok(()) };
-        let applied = seen.last_applied.map_or(0, |id| id.index);
+        let applied = raft_state.last_applied.map_or(0, |id| id.index);
         let upto = upto.min(applied);
         if journal.base().0.is_some_and(|base| base.index >= upto) {
             return Ok(());
         }
         let trigger = self.raft.trigger();
-        let done = if seen.snapshot.is_some_and(|id| id.index >= upto) {
+        let done = if raft_state.snapshot.is_some_and(|id| id.index >= upto) {
             // Amortize the purges: wait until the journal exceeds its limits by 25%.
             if journal.purgeable(JOURNAL_LIMITS.0 * 5 / 4, JOURNAL_LIMITS.1 * 5 / 4).is_none() {
                 return Ok(());
@@ -273,14 +274,14 @@ impl Driver {
         done.map_err(|e| e.to_string())
     }
 
-    /// Starts a job that writes a snapshot if one is due, and removes old files. If no snapshot is due, the job starts
-    /// only if `is_time` is true. Returns true if it started; one job runs at a time.
-    fn begin_housekeeping(&mut self, now: Instant, is_time: bool) -> bool {
+    /// Starts a job that writes a snapshot if one is due, and removes old files. Returns false without starting it if
+    /// neither a snapshot nor a cleanup is due, or if the previous job is still running.
+    fn begin_housekeeping(&mut self, now: Instant, is_cleanup_due: bool) -> bool {
         if self.housekeeping.is_some() {
             return false;
         }
         let snapshot = cleaner::snapshot_if_due(&self.state_machine, now);
-        if snapshot.is_none() && !is_time {
+        if snapshot.is_none() && !is_cleanup_due {
             return false;
         }
         let (state_machine, store) = (self.state_machine.clone(), self.store.clone());
@@ -332,16 +333,16 @@ impl Driver {
         closed.await.map_err(|e| e.to_string())?
     }
 
-    /// Asks the reachable voter with the most complete log to become the leader, and waits until another voter leads.
+    /// Asks the follower with the most complete log to become the leader, and waits until another voter leads.
     async fn transfer_leadership(&mut self) {
-        let contact = |node: NodeId| self.peers.follower(node).and_then(|contact| contact.matched);
+        let last_replicated = |node: NodeId| self.peers.follower(node).and_then(|contact| contact.matched);
         // Among followers with equal logs, prefer the one that responded last: the others may be dead.
         let mut candidates: Vec<NodeId> = self.peers.others().collect();
         candidates.sort_by_cached_key(|node| self.peers.follower(*node).map(|state| (state.matched, state.at)));
         let Some(mut successor) = candidates.pop() else { return };
         let term = self.raft.server_metrics().borrow().vote.leader_id.term;
         let caught_up = async {
-            while contact(successor) < self.store.journal().last() {
+            while last_replicated(successor) < self.store.journal().last() {
                 task::sleep(Duration::from_millis(5)).await;
             }
         };
@@ -349,7 +350,7 @@ impl Driver {
         // Stop sending heartbeats, because they would keep the other voters from voting.
         self.heartbeats.resign();
         // If the successor does not respond, try the other followers that have the whole log.
-        candidates.retain(|node| contact(*node) >= self.store.journal().last());
+        candidates.retain(|node| last_replicated(*node) >= self.store.journal().last());
         let request = raft::Message::EndQuorumEpoch { term };
         while let Err(error) = self.peers.request(successor, &request, self.peers.timeout_ms(successor)).await {
             let Some(next) = candidates.pop() else {
@@ -360,9 +361,9 @@ impl Driver {
         }
         let mut metrics = self.raft.server_metrics();
         let me = raft::raft_id(self.config.node_id);
-        let other = metrics.wait_for(|seen| seen.current_leader.is_some_and(|leader| leader != me));
-        let longest = self.peers.election.lease_ms() + self.peers.votes_ms() * 2;
-        let _ = task::timeout(Duration::from_millis(longest), other).await;
+        let new_leader = metrics.wait_for(|raft_state| raft_state.current_leader.is_some_and(|leader| leader != me));
+        let timeout_ms = self.peers.election.lease_ms() + self.peers.votes_ms() * 2;
+        let _ = task::timeout(Duration::from_millis(timeout_ms), new_leader).await;
     }
 
     /// Waits until the last journal entry is applied, so that the metadata log is complete. Gives up after
@@ -370,10 +371,12 @@ impl Driver {
     async fn wait_until_applied(&mut self) {
         let last = self.store.journal().last();
         let mut metrics = self.raft.metrics();
-        let applied = metrics.wait_for(|seen| seen.last_applied >= last || seen.running_state.is_err());
+        let applied =
+            metrics.wait_for(|raft_state| raft_state.last_applied >= last || raft_state.running_state.is_err());
         let _ = task::timeout(Duration::from_millis(self.peers.leader_timeout_ms()), applied).await;
     }
 
+    /// Returns the leader, unless it is unknown or is this node.
     fn leader(&self) -> Option<NodeId> {
         self.status.borrow().leader.filter(|leader| *leader != self.config.node_id)
     }

@@ -4,20 +4,21 @@
 //! records that no majority ever had, in epochs unknown to the others. No voter can tell from its own log where the
 //! committed part ends. So a journal (openraft's log) that continues such a log is *unconfirmed*:
 //!
-//! - A synthetic entry stands for the whole log. Its id is derived from the log's last epoch and end offset, so the
-//!   more up-to-date log has the higher id. A normal openraft election then picks a leader with all committed records.
-//! - Only the latest snapshot is published, since snapshots hold only committed records. The first entry committed
-//!   after the synthetic one belongs to the leader's own term; it commits everything before it (Raft, 5.4.2) and so
-//!   confirms the log.
+//! - One synthetic journal entry stands for Kafka's whole log. Its id is derived from the log's last epoch and end
+//!   offset, so the more up-to-date log has the higher id. A normal openraft election then picks a leader with all
+//!   committed records.
+//! - Until the log is confirmed, only the latest snapshot is published, since snapshots hold only committed records.
+//!   The first entry committed after the synthetic one belongs to the leader's own term; it commits everything before
+//!   it (Raft, 5.4.2) and so confirms the log.
 //! - A voter whose log differs from the leader's receives the leader's log as a whole. The leader sends it when the
-//!   voter responds with `DivergingLog`, or when openraft finds no common entry. The voter then restarts, with a
-//!   journal that begins after the leader's synthetic entry. In standard Raft a follower would truncate its log at this
-//!   point. Here the old log stays untouched until the leader's log is confirmed, because the leader may fail before
-//!   that. The received log is stored in a separate file that Apache Kafka ignores. In elections, the voter compares
-//!   candidates' logs with the received log instead of its old one, even after a restart.
+//!   voter responds with `DivergingLog`, or when openraft finds no common entry. The voter then restarts openraft, with
+//!   a journal that begins after the leader's synthetic entry. In standard Raft a follower would truncate its log at
+//!   this point. Here the old log stays untouched until the leader's log is confirmed, because the leader may fail
+//!   before that. The received log is stored in a separate file that Apache Kafka ignores. In elections, the voter
+//!   compares candidates' logs with the received log instead of its old one, even after a restart.
 //!
-//! If Apache Kafka takes over the directory in the meantime, it finds its own log unchanged. Once Kafka has appended to
-//! that log, the pending replacement is discarded.
+//! If Apache Kafka takes over the directory while the replacement is pending, it finds its own log unchanged. Once
+//! Kafka has appended to that log, the replacement is discarded.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -34,8 +35,8 @@ const REPLACEMENT_PREFIX: &str = "raft-base-";
 /// File name prefix of an unconfirmed local log that is sent to other voters.
 const OFFER_PREFIX: &str = "raft-offer-";
 
-fn path_of(dir: &Path, kind: &str, id: SnapshotId) -> PathBuf {
-    dir.join(format!("{kind}{}", id.file_name().trim_end_matches(SUFFIX)))
+fn path_of(dir: &Path, prefix: &str, id: SnapshotId) -> PathBuf {
+    dir.join(format!("{prefix}{}", id.file_name().trim_end_matches(SUFFIX)))
 }
 
 /// Returns the path of a leader's log that is to replace the local one.
@@ -103,11 +104,11 @@ pub(crate) fn resume_replacement(
             marks.replaces = None;
         }
     }
-    let wanted = marks.as_ref().filter(|marks| marks.replaces.is_some()).map(|marks| marks.base.position.id());
-    let wanted = wanted.map(|id| replacement_path(dir, id));
+    let to_keep = marks.as_ref().filter(|marks| marks.replaces.is_some()).map(|marks| marks.base.position.id());
+    let to_keep = to_keep.map(|id| replacement_path(dir, id));
     for file in host::fs::list_dir(dir)? {
-        let ours = file.name.starts_with(REPLACEMENT_PREFIX) || file.name.starts_with(OFFER_PREFIX);
-        if ours && wanted.as_ref() != Some(&file.path) {
+        let is_replacement_or_offer = file.name.starts_with(REPLACEMENT_PREFIX) || file.name.starts_with(OFFER_PREFIX);
+        if is_replacement_or_offer && to_keep.as_ref() != Some(&file.path) {
             host::fs::remove_file(&file.path)?;
         }
     }

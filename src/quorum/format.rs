@@ -17,7 +17,7 @@ use crate::snapshot::{self, KraftState, SnapshotId};
 
 /// The file with the bootstrap records, in each log directory.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
-/// The directory of the metadata log.
+/// The name of the metadata log's partition directory.
 pub const METADATA_DIR: &str = "__cluster_metadata-0";
 /// The lowest and the highest kraft.version that a voter supports.
 pub(crate) const KRAFT_VERSIONS: (i16, i16) = (0, 1);
@@ -31,10 +31,10 @@ pub struct Format {
     pub node_id: NodeId,
     /// All log directories (`log.dirs`).
     pub log_dirs: Vec<PathBuf>,
-    /// The directory of the metadata log (`metadata.log.dir`), if it is not the first log directory.
+    /// The log directory that contains the metadata log (`metadata.log.dir`), if it is not the first log directory.
     pub metadata_log_dir: Option<PathBuf>,
-    /// `--standalone`: the controller endpoint of this node, the only voter of a dynamic quorum. `None` if
-    /// `controller.quorum.voters` names the voters, or this node is not a voter.
+    /// `--standalone`: the controller endpoint of this node, which becomes the only voter of a dynamic quorum. `None`
+    /// if `controller.quorum.voters` names the voters, or this node is not a voter.
     pub standalone: Option<Endpoint>,
     /// `--ignore-formatted`: skip directories that are already formatted.
     pub ignore_formatted: bool,
@@ -125,7 +125,7 @@ pub fn format(what: &Format, now: Timestamp) -> Result<Vec<String>, FormatError>
         dirs.push(metadata_dir);
     }
     let mut records = features::bootstrap(&what.features)
-        .map_err(|no| FormatError::Feature(no.feature, no.level, Levels(no.known)))?;
+        .map_err(|error| FormatError::Feature(error.feature, error.level, Levels(error.known)))?;
     let kraft_version = i16::from(what.standalone.is_some());
     if let Some((_, level)) =
         what.features.iter().find(|(name, level)| name == features::KRAFT_VERSION && *level != kraft_version)
@@ -142,11 +142,11 @@ pub fn format(what: &Format, now: Timestamp) -> Result<Vec<String>, FormatError>
     records.extend(what.credentials.iter().cloned().map(Record::from));
     let encode = |record: &Record| record.encode(version).map_err(|e| FormatError::Encode(e.to_string()));
     let encoded: Vec<Bytes> = records.iter().map(encode).collect::<Result<_, _>>()?;
-    let mut fresh = Vec::new();
+    let mut unformatted = Vec::new();
     for dir in dirs {
         let found = MetaProperties::read(dir).map_err(|e| FormatError::MetaProperties(dir.clone(), e))?;
         match found {
-            None => fresh.push(dir),
+            None => unformatted.push(dir),
             Some(found) => {
                 check(dir, &found, &what.cluster_id, what.node_id)?;
                 if !what.ignore_formatted {
@@ -155,11 +155,11 @@ pub fn format(what: &Format, now: Timestamp) -> Result<Vec<String>, FormatError>
             }
         }
     }
-    if fresh.is_empty() {
+    if unformatted.is_empty() {
         return Ok(vec!["All of the log directories are already formatted.".to_owned()]);
     }
     let mut lines = Vec::new();
-    for dir in fresh {
+    for dir in unformatted {
         let kind = match (dir == metadata_dir, &what.standalone) {
             (false, _) => "data directory",
             (true, None) => "metadata directory",
@@ -191,7 +191,8 @@ fn format_dir(
     meta.write(dir, now).map_err(|e| FormatError::MetaProperties(dir.join(meta_properties::FILE_NAME), e))
 }
 
-/// Writes the bootstrap snapshot of a dynamic quorum, which contains the voters only.
+/// Writes the bootstrap snapshot of a dynamic quorum, which contains only the voters. The bootstrap records go in a
+/// separate file, `bootstrap.checkpoint`.
 fn write_voters(
     dir: &Path,
     node: NodeId,
@@ -208,10 +209,16 @@ fn write_voters(
 }
 
 fn write_bootstrap(dir: &Path, records: &[Bytes], now: Timestamp) -> io::Result<()> {
-    let none = Timestamp(0);
+    let no_timestamp = Timestamp(0);
     let encoded = records.iter().cloned();
     let temporary = dir.join(format!("{BOOTSTRAP_FILE}.tmp"));
-    snapshot::write_file(&temporary, SnapshotId::BOOTSTRAP.epoch, (none, now), &KraftState::default(), encoded)?;
+    snapshot::write_file(
+        &temporary,
+        SnapshotId::BOOTSTRAP.epoch,
+        (no_timestamp, now),
+        &KraftState::default(),
+        encoded,
+    )?;
     host::fs::rename(&temporary, dir.join(BOOTSTRAP_FILE))?;
     host::fs::sync_dir(dir)
 }
@@ -278,10 +285,10 @@ mod tests {
         }
         let meta = MetaProperties::read(&a).unwrap().unwrap();
         assert_ne!(meta.directory_id, MetaProperties::read(&b).unwrap().unwrap().directory_id);
-        let kafkas: DirectoryId = "Ou_g5_SlSPWt8nAMT5WQMQ".parse().unwrap();
+        let kafka_directory_id: DirectoryId = "Ou_g5_SlSPWt8nAMT5WQMQ".parse().unwrap();
         let voters = host::fs::read(a.join(METADATA_DIR).join(SnapshotId::BOOTSTRAP.file_name())).unwrap();
         let at = voters.windows(16).position(|w| w == meta.directory_id.unwrap().as_bytes()).unwrap();
-        let voters = [&voters[..at], kafkas.as_bytes(), &voters[at + 16..]].concat();
+        let voters = [&voters[..at], kafka_directory_id.as_bytes(), &voters[at + 16..]].concat();
         assert_eq!(timeless(&voters), timeless(include_bytes!("testdata/kafka-4.3.1-voters.checkpoint")));
         assert!(!host::fs::exists(b.join(METADATA_DIR)));
     }

@@ -136,17 +136,17 @@ impl Quorum {
         transport: Arc<dyn Transport>,
         on_applied: impl FnMut(&AppliedImage) + Send + 'static,
     ) -> Result<(Self, Arc<Image>), StartError> {
-        let started = task::blocking(move || {
+        let loading = task::blocking(move || {
             let lock = match lock {
                 Some(lock) => lock,
                 None => DirLock::acquire(&config.dir)?,
             };
-            let started = start::start(&config, host::clock::now())?;
-            Ok::<_, StartError>((config, lock, started))
+            let loaded = start::start(&config, host::clock::now())?;
+            Ok::<_, StartError>((config, lock, loaded))
         });
-        let (config, lock, started) = started.await.map_err(std::io::Error::other)??;
-        let is_only_voter = started.voters.ids.len() == 1;
-        let quorum = Self::run(config, lock, started, Box::new(controller), transport).await?;
+        let (config, lock, loaded) = loading.await.map_err(std::io::Error::other)??;
+        let is_only_voter = loaded.voters.ids.len() == 1;
+        let quorum = Self::run(config, lock, loaded, Box::new(controller), transport).await?;
         if is_only_voter {
             quorum.elect_self().await?;
         }
@@ -158,14 +158,14 @@ impl Quorum {
     async fn run(
         config: QuorumConfig,
         lock: DirLock,
-        started: LoadedVoter,
+        loaded: LoadedVoter,
         controller: Box<dyn FnMut() -> Controller + Send>,
         transport: Arc<dyn Transport>,
     ) -> Result<Self, StartError> {
-        let LoadedVoter { state_machine, journal, voters, cluster, directory } = started;
+        let LoadedVoter { state_machine, journal, voters, cluster, directory } = loaded;
         let node = config.node_id;
         let applied = state_machine.applied();
-        let first = Status {
+        let initial_status = Status {
             leader: None,
             epoch: applied.epoch,
             end: applied.end,
@@ -173,7 +173,7 @@ impl Quorum {
             majority: true,
             failure: None,
         };
-        let (status, watched) = watch::channel(first);
+        let (status, status_receiver) = watch::channel(initial_status);
         let status = Arc::new(status);
         let publisher = Arc::new(ImagePublisher::new(applied, status.clone()));
         let state_machine = Arc::new(Mutex::new(state_machine));
@@ -216,7 +216,7 @@ impl Quorum {
             drop((lock, alive));
         });
         let (stop, task) = (Mutex::new(Some(stop)), Mutex::new(Some(task)));
-        Ok(Self { node, submissions, status: watched, commit_times, parts, over, stop, task })
+        Ok(Self { node, submissions, status: status_receiver, commit_times, parts, over, stop, task })
     }
 
     /// Elects this node, the only voter.
@@ -338,9 +338,9 @@ async fn run_voter(
         // Run the timers as separate tasks, so that disk waits in the event loop do not delay heartbeats or elections.
         let mut timers = task::JoinSet::new();
         if !is_only_voter {
-            let (election_timer, heartbeats) = (running.clone(), running.clone());
-            timers.spawn(async move { election_timer.election_timer.run(&election_timer.raft).await });
-            timers.spawn(async move { heartbeats.heartbeats.run(&heartbeats.raft).await });
+            let (for_elections, for_heartbeats) = (running.clone(), running.clone());
+            timers.spawn(async move { for_elections.election_timer.run(&for_elections.raft).await });
+            timers.spawn(async move { for_heartbeats.heartbeats.run(&for_heartbeats.raft).await });
         }
         // Poll the timers first, so that a panic in one stops the node even if the voter restarts at the same time.
         let ended = tokio::select! {
@@ -349,9 +349,9 @@ async fn run_voter(
             ended = driver.run((&mut submissions, &mut stopped, &mut restarts)) => ended,
         };
         timers.shutdown().await;
-        let written = driver.finish_housekeeping().await;
+        let housekeeping_result = driver.finish_housekeeping().await;
         let DriverExit::Restart(RestartRequest { vote, mark, done }) = ended? else { return Ok(()) };
-        written?;
+        housekeeping_result?;
         let next = running.restart(&parts.shared, vote, mark).await.map_err(|e| e.to_string())?;
         (driver.raft, driver.store, driver.heartbeats) =
             (next.raft.clone(), next.store.clone(), next.heartbeats.clone());

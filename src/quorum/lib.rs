@@ -1,11 +1,11 @@
 //! The KRaft quorum: replicates and stores the cluster's metadata log (`KafkaRaftClient`, KIP-595, KIP-630).
 //!
 //! A *controller* runs a [`Quorum`]. [`Quorum::start`] opens the log and joins the quorum, [`Quorum::submit`] processes
-//! an event on the active controller, [`Quorum::watch`] returns the metadata image, [`Quorum::fetch`] serves observers,
+//! an event on the active controller, [`Quorum::watch`] watches the metadata image, [`Quorum::fetch`] serves observers,
 //! and [`Quorum::shutdown`] stops the voter.
 //!
 //! A *broker* without the controller role runs an [`Observer`]. [`Observer::start`] keeps a copy of the log by fetching
-//! from a [`MetadataSource`], and [`Observer::watch`] returns the image.
+//! from a [`MetadataSource`], and [`Observer::watch`] watches the image.
 //!
 //! Voters replicate entries with openraft. An entry carries the records that the [`controller`] state machine produced
 //! on the active controller. Committed records are appended to `__cluster_metadata-0` in Kafka's format, so that Apache

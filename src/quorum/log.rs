@@ -41,15 +41,15 @@ impl MetadataLog {
         let config = LogConfig {
             segment_bytes: config.segment_bytes.into(),
             segment_ms: config.segment_ms,
-            // Disable retention: records may be deleted only once a snapshot contains them.
+            // Disable retention: records may be deleted only after a snapshot contains them.
             retention_bytes: -1,
             retention_ms: -1,
             ..LogConfig::default()
         };
         // Keep the default recovery options, which validate every batch, as Kafka does: the log is short, and the whole
         // cluster depends on it.
-        let opening = OpenOptions { topic_id: Some(Uuid::METADATA_TOPIC), ..OpenOptions::new(dir, config) };
-        let log = Log::open(opening, now)?;
+        let options = OpenOptions { topic_id: Some(Uuid::METADATA_TOPIC), ..OpenOptions::new(dir, config) };
+        let log = Log::open(options, now)?;
         log.set_high_watermark(log.end_offset());
         Ok(Self { log })
     }
@@ -83,7 +83,7 @@ impl MetadataLog {
         self.publish(self.log.end_offset());
     }
 
-    /// Sets the high watermark.
+    /// Raises the high watermark to `upto`.
     pub(crate) fn publish(&self, upto: Offset) {
         self.log.set_high_watermark(upto);
     }

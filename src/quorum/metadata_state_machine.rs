@@ -30,7 +30,7 @@ use crate::log::{LogError, MetadataLog};
 use crate::raft::{ApplyResult, Mark, Marks, Members, OffsetAndEpoch};
 use crate::snapshot::{self, KraftState, SnapshotError, SnapshotId};
 
-/// The metadata image at an offset of the log. All of it is committed.
+/// The metadata image at an offset of the log. It reflects only committed records.
 #[derive(Clone, Debug)]
 pub struct AppliedImage {
     /// The image.
@@ -61,6 +61,7 @@ pub(crate) struct MetadataSnapshot {
     pub(crate) mark: Mark,
     pub(crate) image: Arc<Image>,
     pub(crate) kraft_state: KraftState,
+    /// The timestamp of the last log record that the snapshot includes.
     pub(crate) last_contained: Timestamp,
 }
 
@@ -150,7 +151,8 @@ impl MetadataStateMachine {
     }
 
     /// Marks a log inherited from Apache Kafka as committed, and completes a pending replacement of the local log. Call
-    /// it when a later Raft entry is committed. Returns true if the log was unconfirmed until now.
+    /// it when a Raft entry that follows the inherited log is committed. Returns true if the log was unconfirmed
+    /// until now.
     pub(crate) fn confirm(&mut self, now: Timestamp) -> Result<bool, StateMachineError> {
         let Some(unconfirmed) = self.unconfirmed.take() else { return Ok(false) };
         if unconfirmed.replaces_log {
@@ -265,7 +267,7 @@ impl MetadataStateMachine {
         (self.bytes_since_snapshot, self.last_timestamp)
     }
 
-    /// Notes that a snapshot of the current state is being written.
+    /// Resets the byte count. Call it when a snapshot of the current state is being written.
     pub(crate) fn reset_bytes_since_snapshot(&mut self) {
         self.bytes_since_snapshot = 0;
     }
@@ -371,8 +373,8 @@ impl MetadataSnapshot {
 }
 
 /// Writes a snapshot file unless it exists, and returns its path. A snapshot of an unconfirmed log is written to
-/// [`foreign_log::offer_path`] instead of the regular path. Blocks on the disk, but does not keep entries from being
-/// applied.
+/// [`foreign_log::offer_path`] instead of the regular path. Blocks on the disk, but without holding the state
+/// machine's lock.
 pub(crate) fn write_snapshot(
     state_machine: &Mutex<MetadataStateMachine>,
     snapshot: &MetadataSnapshot,
@@ -407,8 +409,8 @@ pub(crate) fn note_incoming(dir: &Path, incoming: &Mark) -> io::Result<()> {
 
 /// Returns the log end offset and last epoch. If no record follows the latest snapshot, uses the snapshot's epoch.
 pub(crate) fn log_end(log: &MetadataLog, latest: Option<SnapshotId>) -> OffsetAndEpoch {
-    let covered = latest.filter(|id| id.end == log.end()).map_or(LeaderEpoch(0), |id| id.epoch);
-    OffsetAndEpoch { end: log.end(), epoch: log.last_epoch().max(covered) }
+    let snapshot_epoch = latest.filter(|id| id.end == log.end()).map_or(LeaderEpoch(0), |id| id.epoch);
+    OffsetAndEpoch { end: log.end(), epoch: log.last_epoch().max(snapshot_epoch) }
 }
 
 /// Replays one record of the log into the state.

@@ -40,7 +40,7 @@ pub type SourceFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send
 pub trait MetadataSource: Send + Sync + 'static {
     /// Fetches batches starting at offset `from`, waiting a while if there are none yet. `last_epoch` is the epoch of
     /// the observer's last record, 0 if it has none. Returns about `max_bytes`, but always at least one whole batch if
-    /// there is any. The last batch may be cut short, and batches may lie above the high watermark.
+    /// there is any. Any further batch may be cut short by that limit. Batches may lie above the high watermark.
     fn fetch(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize)
     -> SourceFuture<'_, MetadataFetchResponse>;
 
@@ -112,10 +112,10 @@ impl Observer {
         });
         let (config, lock, (state_machine, state)) = opened.await.map_err(io::Error::other)??;
         let applied = state_machine.applied();
-        let reached = state.as_ref().map_or(LeaderEpoch(0), |state| state.epoch).max(state_machine.log_end().epoch);
-        let first =
-            Status { leader: None, epoch: reached, end: applied.end, active: false, majority: true, failure: None };
-        let (status, watched) = watch::channel(first);
+        let last_epoch = state.as_ref().map_or(LeaderEpoch(0), |state| state.epoch).max(state_machine.log_end().epoch);
+        let initial =
+            Status { leader: None, epoch: last_epoch, end: applied.end, active: false, majority: true, failure: None };
+        let (status, status_receiver) = watch::channel(initial);
         let status = Arc::new(status);
         let publisher = Arc::new(ImagePublisher::new(applied, status.clone()));
         let history = state_machine.history();
@@ -133,7 +133,7 @@ impl Observer {
             drop((fetcher, lock));
         });
         let (stop, task) = (Mutex::new(Some(stop)), Mutex::new(Some(task)));
-        Ok((Self { status: watched, publisher, history, stop, task }, image))
+        Ok((Self { status: status_receiver, publisher, history, stop, task }, image))
     }
 
     /// Returns a receiver that watches the latest image. A slow watcher may miss intermediate images.
@@ -141,7 +141,7 @@ impl Observer {
         self.publisher.watch()
     }
 
-    /// Returns the latest changes of leaders, ISRs and brokers.
+    /// Returns the recent changes to partition leaders, ISRs and brokers.
     pub fn history(&self) -> ChangeHistory {
         self.history.clone()
     }

@@ -1,5 +1,5 @@
-//! Publishes metadata images: each one in order to a single listener (`MetadataPublisher`), and the latest to any
-//! number of watchers.
+//! Publishes metadata images. A single listener (`MetadataPublisher`) receives every image, in order. Any number of
+//! watchers see only the latest one.
 
 use std::sync::Arc;
 

@@ -39,7 +39,7 @@ use crate::settings::ElectionConfig;
 use crate::snapshot::SnapshotId;
 
 openraft::declare_raft_types!(
-    /// openraft's types for this quorum. An entry carries records; its result says whether they were appended.
+    /// openraft's types for this quorum. An entry carries records; `ApplyResult` says whether they were appended.
     pub(crate) Types:
         D = Proposal,
         R = ApplyResult,
@@ -64,7 +64,7 @@ pub(crate) enum ApplyResult {
     /// Nothing was appended. Either the entry has no records, or its records have the wrong base offset or epoch; see
     /// [`OffsetAndEpoch::after`].
     Skipped,
-    /// The entry's records were appended; the log now ends here.
+    /// The entry's records were appended; the log now ends at this offset.
     Appended(Offset),
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn node_id(id: u64) -> NodeId {
     NodeId(i32::try_from(id).unwrap_or(i32::MAX))
 }
 
-/// Returns openraft's initial membership, which holds until an entry changes it.
+/// Returns openraft's initial membership, which applies until an entry changes it.
 pub(crate) fn members(voters: &[NodeId]) -> Members {
     let ids = voters.iter().map(|node| raft_id(*node)).collect();
     Members::new(None, Membership::new(if voters.is_empty() { vec![] } else { vec![ids] }, ()))

@@ -31,13 +31,14 @@ pub(crate) struct Shared {
     pub(crate) restarts: mpsc::Sender<RestartRequest>,
 }
 
-/// openraft and the parts around it.
+/// A running openraft instance with its storage, timers and message handler.
 pub(crate) struct RaftInstance {
     pub(crate) raft: Raft,
     pub(crate) store: Store,
     pub(crate) election_timer: Arc<ElectionTimer>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) server: Server,
+    /// Set on restart, so that this instance can no longer change the shared state machine.
     retired: Arc<AtomicBool>,
 }
 
@@ -71,7 +72,8 @@ impl RaftInstance {
         Ok(Self { raft, store, election_timer, heartbeats, server, retired })
     }
 
-    /// Stops openraft, and starts it again with the leader's log, which has already been downloaded.
+    /// Stops openraft, and starts it again with the leader's log, which has already been downloaded. Keeps the local
+    /// log if it already matches the leader's.
     pub(crate) async fn restart(&self, shared: &Shared, vote: Vote, mark: Mark) -> Result<Self, StartError> {
         let _ = self.raft.shutdown().await;
         let (config, state_machine) = (shared.config.clone(), shared.state_machine.clone());

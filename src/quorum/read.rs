@@ -11,27 +11,27 @@ use crate::metadata_state_machine::StateMachineError;
 use crate::raft::OffsetAndEpoch;
 use crate::snapshot::SnapshotId;
 
-/// Data of a metadata fetch.
+/// What an observer receives: batches, or an instruction to truncate its log or to fetch a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fetched {
     /// Whole batches from the fetch offset on; empty at the high watermark.
     Batches(Bytes),
-    /// The reader's log diverges. The reader must truncate to `end`, or to its own end offset for `epoch` if that is
-    /// lower.
+    /// The observer's log diverges. The observer must truncate to `end`, or to its own end offset for `epoch` if that
+    /// is lower.
     Diverging {
-        /// The latest epoch in the leader's log that is not above the reader's last epoch.
+        /// The latest epoch in the leader's log that is not above the observer's last epoch.
         epoch: LeaderEpoch,
         /// The end offset of that epoch in the leader's log.
         end: Offset,
     },
-    /// The requested records are no longer in the log. The reader must fetch this snapshot instead.
+    /// The requested records are no longer in the log. The observer must fetch this snapshot instead.
     Snapshot(SnapshotId),
 }
 
 /// Result of a metadata fetch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataFetch {
-    /// The data.
+    /// The batches, the diverging epoch or the snapshot id.
     pub fetched: Fetched,
     /// The log start offset.
     pub log_start: Offset,
@@ -70,9 +70,9 @@ impl From<StateMachineError> for FetchError {
 
 impl Quorum {
     /// Reads committed batches from `from` on, up to `max_bytes` in total; the first batch is returned whatever its
-    /// size. `last_epoch` is the epoch of the reader's last record, 0 if it has none. Blocks on the disk.
+    /// size. `last_epoch` is the epoch of the observer's last record, 0 if it has none. Blocks on the disk.
     pub fn fetch(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize) -> Result<MetadataFetch, FetchError> {
-        let (log, earliest, latest, at) = {
+        let (log, earliest, latest, published) = {
             let state_machine = self.parts.state_machine.lock();
             (
                 state_machine.log().clone(),
@@ -81,10 +81,10 @@ impl Quorum {
                 state_machine.published_position(),
             )
         };
-        let (log_start, high_watermark) = (log.start(), at.end);
+        let (log_start, high_watermark) = (log.start(), published.end);
         let result = |fetched| Ok(MetadataFetch { fetched, log_start, high_watermark });
-        let begins = log_start == Offset(0) && from == Offset(0) && last_epoch == LeaderEpoch(0);
-        if !begins {
+        let is_from_beginning = log_start == Offset(0) && from == Offset(0) && last_epoch == LeaderEpoch(0);
+        if !is_from_beginning {
             let too_old = |first: SnapshotId| {
                 from < log_start || from == log_start && last_epoch != first.epoch || last_epoch < first.epoch
             };
@@ -93,7 +93,7 @@ impl Quorum {
             {
                 return result(Fetched::Snapshot(latest));
             }
-            let epoch_end = end_of_epoch(&log, earliest, at, last_epoch);
+            let epoch_end = end_of_epoch(&log, earliest, published, last_epoch);
             if epoch_end.epoch != last_epoch || epoch_end.end < from {
                 return result(Fetched::Diverging { epoch: epoch_end.epoch, end: epoch_end.end });
             }
@@ -133,12 +133,12 @@ impl Quorum {
 fn end_of_epoch(
     log: &crate::log::MetadataLog,
     earliest: Option<SnapshotId>,
-    at: OffsetAndEpoch,
+    published: OffsetAndEpoch,
     epoch: LeaderEpoch,
 ) -> OffsetAndEpoch {
     let (found, end) = log.reader().end_offset_for_epoch(epoch);
     if found.0 < 0 {
-        return OffsetAndEpoch { end: at.end, epoch: at.epoch };
+        return OffsetAndEpoch { end: published.end, epoch: published.epoch };
     }
     match earliest {
         // The record just before `end` is the last one that the earliest snapshot covers, so report that snapshot's

@@ -15,7 +15,8 @@ pub struct QuorumConfig {
     pub dir: PathBuf,
     /// The controller endpoints of this node as other nodes reach them, one for each of `controller.listener.names`.
     pub endpoints: Vec<Endpoint>,
-    /// The nodes of `controller.quorum.voters`. Even a dynamic quorum needs this list, unless it has only one voter.
+    /// The nodes of `controller.quorum.voters`. Unlike in Kafka, a dynamic quorum with several voters needs this
+    /// setting too, because Ottla takes the voters' addresses from it.
     pub static_voters: Vec<NodeId>,
     /// `min.insync.replicas` of this node. It becomes the cluster-wide default if a new cluster has eligible leader
     /// replicas enabled (KIP-966).
@@ -26,7 +27,7 @@ pub struct QuorumConfig {
     pub election: ElectionConfig,
 }
 
-/// Kafka's timeouts for elections. They are upper bounds: shorter timeouts are used where the network allows.
+/// Kafka's election timeouts. Ottla treats them as upper bounds, and uses shorter ones where the network allows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElectionConfig {
     /// `controller.quorum.fetch.timeout.ms`: time without a message from the leader after which a voter starts an
@@ -52,20 +53,20 @@ impl ElectionConfig {
         (self.leader_timeout_ms(0) / 4).clamp(1, 100)
     }
 
-    /// Time without a message from the leader after which a voter starts an election; `pause_ms` is the longest recent
+    /// The effective fetch timeout, after which a voter starts an election. `pause_ms` is the longest recent
     /// pause between two of the leader's messages. By default the timeout is at least eight heartbeat intervals, so
     /// that a busy machine, a slow disk or a lost packet does not trigger an election. A killed leader is detected
     /// sooner, because its connections break.
     pub(crate) fn leader_timeout_ms(&self, pause_ms: u64) -> u64 {
-        let least = self.fetch_timeout_ms.clamp(40, 800);
-        pause_ms.saturating_mul(4).clamp(least, self.fetch_timeout_ms.max(least))
+        let min_ms = self.fetch_timeout_ms.clamp(40, 800);
+        pause_ms.saturating_mul(4).clamp(min_ms, self.fetch_timeout_ms.max(min_ms))
     }
 
     /// The time span over which the voters' election timers are staggered, to avoid split votes. It grows with
     /// `round_trip_ms`, the time that a majority takes to respond.
     pub(crate) fn spread_ms(&self, round_trip_ms: u64) -> u64 {
-        let least = self.backoff_max_ms.clamp(10, 300);
-        least.saturating_add(round_trip_ms.saturating_mul(4)).min(self.backoff_max_ms.max(least))
+        let min_ms = self.backoff_max_ms.clamp(10, 300);
+        min_ms.saturating_add(round_trip_ms.saturating_mul(4)).min(self.backoff_max_ms.max(min_ms))
     }
 
     /// Maximum timeout of a vote request.
@@ -86,8 +87,8 @@ impl ElectionConfig {
     /// The check-quorum timeout: how long a leader stays the active controller without responses from a majority. The
     /// timeout grows with `round_trip_ms`, up to Kafka's value (`LeaderState.checkQuorumTimeoutMs`).
     pub(crate) fn majority_ms(&self, round_trip_ms: u64) -> u64 {
-        let least = (self.leader_timeout_ms(0) * 5 / 2).min(1_500);
-        least.saturating_add(round_trip_ms.saturating_mul(4)).min((self.fetch_timeout_ms * 3 / 2).max(least))
+        let min_ms = (self.leader_timeout_ms(0) * 5 / 2).min(1_500);
+        min_ms.saturating_add(round_trip_ms.saturating_mul(4)).min((self.fetch_timeout_ms * 3 / 2).max(min_ms))
     }
 }
 

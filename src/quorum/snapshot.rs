@@ -160,11 +160,11 @@ pub(crate) fn read(
     mut each: impl FnMut(Offset, &[u8]) -> Result<(), Damaged>,
 ) -> Result<Head, SnapshotError> {
     let bytes = host::fs::read(path)?;
-    let (mut head, mut whole) = (Head::default(), false);
+    let (mut head, mut has_footer) = (Head::default(), false);
     batches::for_each(&bytes, Offset(0), |at, _, entry| {
         match entry {
             Entry::Control(Control::SnapshotHeader { last_contained }) => head.last_contained = last_contained,
-            Entry::Control(Control::SnapshotFooter) => whole = true,
+            Entry::Control(Control::SnapshotFooter) => has_footer = true,
             Entry::Control(Control::KraftVersion(version)) => head.kraft_state.kraft_version = version,
             Entry::Control(Control::Voters(voters)) => head.kraft_state.voters = Some(voters),
             Entry::Control(Control::LeaderChange { .. }) => {}
@@ -173,7 +173,7 @@ pub(crate) fn read(
         Ok(())
     })
     .map_err(|damage| SnapshotError::Damaged(path.to_owned(), damage))?;
-    if whole { Ok(head) } else { Err(SnapshotError::Unfinished(path.to_owned())) }
+    if has_footer { Ok(head) } else { Err(SnapshotError::Unfinished(path.to_owned())) }
 }
 
 /// Returns the timestamp in a snapshot's header; reads the first batch only.
@@ -236,8 +236,8 @@ mod tests {
 
         host::fs::write_atomically(dir.path().join("00000000000000000009-0000000001-x.checkpoint.part"), b"").unwrap();
         assert_eq!(list(dir.path()).unwrap(), [id]);
-        let footer = model::batch::HEADER_LENGTH as u64 + 14;
-        host::fs::File::open_append_rw(&path).unwrap().set_len(len - footer).unwrap();
+        let footer_len = model::batch::HEADER_LENGTH as u64 + 14;
+        host::fs::File::open_append_rw(&path).unwrap().set_len(len - footer_len).unwrap();
         assert!(matches!(read(&path, |_, _| Ok(())), Err(SnapshotError::Unfinished(_))));
         host::fs::File::open_append_rw(&path).unwrap().set_len(len - 3).unwrap();
         assert!(matches!(read(&path, |_, _| Ok(())), Err(SnapshotError::Damaged(..))));

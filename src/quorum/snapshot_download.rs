@@ -48,20 +48,20 @@ impl SnapshotDownload {
         Ok(())
     }
 
-    /// Checks a complete snapshot, and moves it to `to`. Blocks on the disk.
-    pub(crate) fn save_as(self, to: &Path) -> io::Result<()> {
+    /// Validates a complete snapshot and moves it to `destination`. Blocks on the disk.
+    pub(crate) fn save_as(self, destination: &Path) -> io::Result<()> {
         self.file.sync_all()?;
         MetadataSnapshot::read(&self.path, self.mark.clone()).map_err(io::Error::other)?;
-        host::fs::rename(&self.path, to)?;
-        to.parent().map_or(Ok(()), host::fs::sync_dir)
+        host::fs::rename(&self.path, destination)?;
+        destination.parent().map_or(Ok(()), host::fs::sync_dir)
     }
 
-    /// Validates a complete snapshot and gives the file its final name. If the snapshot is not newer than the state
-    /// machine's position, deletes the file instead. `before` is called just before the rename. Blocks on the disk.
+    /// Validates a complete snapshot, calls `before_rename`, and gives the file its final name. If the snapshot is not
+    /// newer than the state machine's position, only validates and deletes the file. Blocks on the disk.
     pub(crate) fn finish(
         self,
         state_machine: &Mutex<MetadataStateMachine>,
-        before: impl FnOnce(&Path, &Mark) -> io::Result<()>,
+        before_rename: impl FnOnce(&Path, &Mark) -> io::Result<()>,
     ) -> io::Result<MetadataSnapshot> {
         self.file.sync_all()?;
         let snapshot = MetadataSnapshot::read(&self.path, self.mark.clone()).map_err(io::Error::other)?;
@@ -70,7 +70,7 @@ impl SnapshotDownload {
         if snapshot.id() <= state_machine.mark().position.id() {
             return Ok(snapshot);
         }
-        before(&dir, &snapshot.mark)?;
+        before_rename(&dir, &snapshot.mark)?;
         host::fs::rename(&self.path, dir.join(snapshot.id().file_name()))?;
         host::fs::sync_dir(&dir)?;
         state_machine.snapshots.add(snapshot.id());

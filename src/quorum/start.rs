@@ -225,8 +225,9 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
     Ok((meta, metadata))
 }
 
-/// Reconciles the journal with the metadata log. Returns the journal, and the mark (id and log position) of the last
-/// entry whose records are all in the log. Truncates the records of a partly written entry from the log.
+/// Reconciles the journal with the metadata log. Returns the journal, and the mark (Raft log id and metadata log
+/// position) of the last entry whose records are all in the metadata log. Truncates the records of a partly written
+/// entry from that log.
 ///
 /// A missing journal, or a log with a newer epoch than the journal, means that Apache Kafka wrote to the log last. In
 /// that case a new journal starts at the log's end. The log is then unconfirmed: its tail may not be committed.
@@ -263,8 +264,8 @@ fn reconcile(
     let base = marks.incoming.filter(|incoming| incoming.position.id() <= log_end.id()).unwrap_or(marks.base);
     let journal = Journal::open(dir, (base.id, base.position))?;
     let journal_end = journal.end();
-    let newest = journal.last().map_or(LeaderEpoch(0), |id| raft::epoch_of(raft::term(&id))).max(journal_end.epoch);
-    if log_end.epoch > newest || log_end.end > journal_end.end && is_only_voter(config, dir, log, latest)? {
+    let raft_epoch = journal.last().map_or(LeaderEpoch(0), |id| raft::epoch_of(raft::term(&id))).max(journal_end.epoch);
+    if log_end.epoch > raft_epoch || log_end.end > journal_end.end && is_only_voter(config, dir, log, latest)? {
         tracing::info!(end = log_end.end.0, epoch = log_end.epoch.0, "the metadata log was written by another program");
         return restart_journal(Some(journal));
     }
@@ -310,8 +311,9 @@ fn is_only_voter(
     Ok(ids.all(|voter| voter == config.node_id))
 }
 
-/// Returns the snapshots that match the log, oldest first. A log that ends before the latest snapshot is reset to start
-/// at the snapshot's end (`KafkaRaftLog.recoverSnapshots`, `truncateToLatestSnapshot`).
+/// Deletes the snapshots that end before the log starts, and returns the rest, oldest first. If the log is behind the
+/// latest snapshot, resets the log to start at that snapshot's end and deletes all older snapshots
+/// (`KafkaRaftLog.recoverSnapshots`, `truncateToLatestSnapshot`).
 pub(crate) fn usable_snapshots(dir: &Path, log: &MetadataLog, now: Timestamp) -> Result<Vec<SnapshotId>, StartError> {
     let mut found = snapshot::list(dir)?;
     let start = log.start();

@@ -22,10 +22,11 @@ pub enum Channel {
 pub trait Transport: Send + Sync + 'static {
     /// Sends a message to another voter and returns the response. The receiver calls [`crate::Quorum::serve`].
     ///
-    /// Messages on one channel to one voter must arrive in the order of the calls, or not at all. Sending must not wait
-    /// for earlier responses. The caller drops the future on a timeout. A response that arrives later must be
-    /// discarded, not matched to a later message, and must not make other messages fail. An error of kind
-    /// `ConnectionRefused` or `ConnectionReset` means that the voter's process is not running.
+    /// - Messages on one channel to one voter must arrive in the order of the calls, or not at all.
+    /// - Sending must not wait for earlier responses.
+    /// - The caller drops the future on a timeout. A late response must then be discarded: it must not be matched to
+    ///   another message, or make other messages fail.
+    /// - An error of kind `ConnectionRefused` or `ConnectionReset` means that the voter's process is not running.
     fn call(&self, target: NodeId, channel: Channel, message: Bytes) -> ResponseFuture;
 }
 

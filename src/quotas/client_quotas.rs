@@ -1,4 +1,4 @@
-//! The quotas of one type, such as `producer_byte_rate`, and the rates of their clients (`ClientQuotaManager`).
+//! The quotas of one type, such as `producer_byte_rate`, and the clients' measured rates (`ClientQuotaManager`).
 
 use std::collections::BTreeMap;
 
@@ -59,7 +59,7 @@ impl Limits {
     }
 }
 
-/// The quotas of one type, and the rates of their clients.
+/// The quotas of one type, and the clients' measured rates.
 #[derive(Debug)]
 pub struct ClientQuotas {
     limits: Limits,

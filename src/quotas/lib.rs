@@ -1,4 +1,4 @@
-//! Client quotas (KIP-13, KIP-55, KIP-219, KIP-599): the limit of each client, its measured rate, and the time for which
+//! Client quotas (KIP-13, KIP-55, KIP-219, KIP-599): the limit of each client, its measured rate, and how long
 //! it is throttled. No I/O and no clock: the time is a parameter.
 //!
 //! - [`ClientQuotas`] limits a rate, such as bytes per second (`ClientQuotaManager`). Call [`ClientQuotas::record`] for
@@ -10,10 +10,12 @@
 //! their usage. For example, a quota for a user is shared by all clients of this user.
 //!
 //! Clients can make up any number of client ids, so the number of sensors is capped. A sensor that was idle for a whole
-//! quota window holds no state and is evicted when room is needed. (Kafka keeps idle sensors for an hour, for metrics.)
+//! quota window has no usage to remember, and is evicted when room is needed. (Kafka keeps idle sensors for an hour,
+//! for metrics.)
 //!
-//! Once [`MAX_SENSORS`] sensors are active, only users with few sensors get new ones. A client without a sensor is not
-//! throttled. This is acceptable, because a client that keeps changing its id evades a client-id quota anyway.
+//! [`MAX_SENSORS`] is a soft limit: beyond it, only users with fewer than 1,000 sensors get new ones. A client without
+//! a sensor is not throttled. This is acceptable, because a client that keeps changing its id evades a client-id quota
+//! anyway.
 
 mod client_quotas;
 mod entity;

@@ -48,13 +48,13 @@ impl PartitionChangeQuotas {
     ) -> Result<i64, i64> {
         let Some((tags, quota)) = find_quota(client, quota_of) else { return Ok(0) };
         let window = self.window;
-        let new = || TokenBucket::new(quota, window, now);
-        let bucket = self.buckets.get(tags, client.user, now, new, |bucket| bucket.is_full(window, now));
+        let new_bucket = || TokenBucket::new(quota, window, now);
+        let bucket = self.buckets.get(tags, client.user, now, new_bucket, |bucket| bucket.is_full(window, now));
         let Some(bucket) = bucket else { return Ok(0) };
         bucket.refill(quota, window, now);
-        let owed_ms = bucket.throttle_ms();
-        if strictness == Strictness::Strict && owed_ms > 0 {
-            return Err(owed_ms);
+        let throttle_ms = bucket.throttle_ms();
+        if strictness == Strictness::Strict && throttle_ms > 0 {
+            return Err(throttle_ms);
         }
         bucket.take(partitions as f64);
         Ok(if strictness == Strictness::Strict { 0 } else { bucket.throttle_ms() })

@@ -77,7 +77,7 @@ impl Rate {
     }
 
     /// Returns the period over which the rate is averaged: the time since the oldest sample began. If that covers fewer
-    /// than `samples - 1` samples, the length of the missing ones is added.
+    /// than `window.samples - 1` whole samples, the length of the missing ones is added.
     fn elapsed_ms(&self, window: Window, now: Timestamp) -> f64 {
         let elapsed_ms = self.samples.front().map_or(0, |oldest| now.ms_since(oldest.begun));
         let missing = (window.samples - 1 - elapsed_ms / window.sample_ms).max(0);

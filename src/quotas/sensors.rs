@@ -8,7 +8,7 @@ use crate::MetricTags;
 use crate::entity::tag;
 
 /// The soft limit on sensors per quota type (about 10 MB). Beyond it, only users with fewer than `RESERVED_PER_USER`
-/// sensors get new ones. The hard limit is twice this number.
+/// sensors get new ones. The hard limit is twice the soft limit.
 pub const MAX_SENSORS: usize = 20_000;
 /// The number of sensors that a user may have even if others have used up [`MAX_SENSORS`].
 const RESERVED_PER_USER: usize = 1_000;
@@ -36,22 +36,22 @@ impl<S> Default for Sensors<S> {
 }
 
 impl<S> Sensors<S> {
-    /// Returns the sensor with these tags, creating it if needed; `None` if there is no room for it. `is_new` returns
-    /// true for idle sensors, which can be evicted without losing state.
+    /// Returns the sensor with these tags, creating it if needed; `None` if there is no room for it. `is_idle` returns
+    /// true for sensors that can be evicted without losing state.
     pub(crate) fn get(
         &mut self,
         tags: MetricTags,
         user: &str,
         now: Timestamp,
         new: impl FnOnce() -> S,
-        is_new: impl Fn(&mut S) -> bool,
+        is_idle: impl Fn(&mut S) -> bool,
     ) -> Option<&mut S> {
         if self.sensors.len() >= self.sweep_at && !self.sensors.contains_key(&tags) {
             if self.sensors.len() < MAX_SENSORS || self.swept.is_none_or(|swept| now.ms_since(swept) >= SWEEP_MS) {
-                self.sweep(now, is_new);
+                self.sweep(now, is_idle);
             }
-            let has_few = self.by_user.get(&tag(user)).is_none_or(|count| *count < RESERVED_PER_USER);
-            let limit = if has_few { 2 * MAX_SENSORS } else { MAX_SENSORS };
+            let has_reserve = self.by_user.get(&tag(user)).is_none_or(|count| *count < RESERVED_PER_USER);
+            let limit = if has_reserve { 2 * MAX_SENSORS } else { MAX_SENSORS };
             if self.sensors.len() >= limit {
                 return None;
             }
@@ -64,8 +64,8 @@ impl<S> Sensors<S> {
     }
 
     /// Evicts the idle sensors.
-    fn sweep(&mut self, now: Timestamp, is_new: impl Fn(&mut S) -> bool) {
-        self.sensors.retain(|_, (sensor, _)| !is_new(sensor));
+    fn sweep(&mut self, now: Timestamp, is_idle: impl Fn(&mut S) -> bool) {
+        self.sensors.retain(|_, (sensor, _)| !is_idle(sensor));
         self.by_user.clear();
         for (_, user) in self.sensors.values() {
             *self.by_user.entry(user.clone()).or_default() += 1;

@@ -11,7 +11,7 @@ fn client<'a>(user: &'a str, client_id: &'a str) -> Client<'a> {
     Client { user, client_id }
 }
 
-/// Parses `alice`, `<default>` or `-`.
+/// Parses a name, `<default>`, or `-` for an absent part.
 fn part(text: &str) -> EntityPart<'_> {
     match text {
         "-" => EntityPart::Absent,
@@ -34,9 +34,10 @@ fn the_most_specific_quota_applies() {
         ("-", "<default>", "any/app"),
     ];
     for (first, (.., sensor)) in entities.iter().enumerate() {
+        // Only the entities from index `first` on have a quota. Each quota equals its entity's index.
         let quota_of = |user: EntityPart<'_>, client_id: EntityPart<'_>| {
-            let of = |(u, c, _): &(&str, &str, _)| part(u) == user && part(c) == client_id;
-            entities.iter().position(of).filter(|at| *at >= first).map(|at| at as f64)
+            let matches = |(u, c, _): &(&str, &str, _)| part(u) == user && part(c) == client_id;
+            entities.iter().position(matches).filter(|at| *at >= first).map(|at| at as f64)
         };
         let (tags, quota) = find_quota(client("alice", "app"), quota_of).unwrap();
         let tag = |tag: Option<String>| tag.unwrap_or_else(|| "any".to_owned());
@@ -113,6 +114,7 @@ fn clients_cannot_fill_the_memory_with_client_ids() {
     let record = |quotas: &mut ClientQuotas, id: usize, now| quotas.record(client("", &id.to_string()), 2_000.0, now);
     for id in 0..2 * MAX_SENSORS {
         let throttle_ms = record(&mut quotas, id, Timestamp(0));
+        // Clients beyond the limit get no sensor, so they are not throttled.
         assert_eq!(throttle_ms, if id < MAX_SENSORS { 10_000 } else { 0 }, "{id}");
     }
     assert_eq!(quotas.sensors(), MAX_SENSORS);

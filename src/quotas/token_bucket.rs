@@ -36,7 +36,7 @@ impl TokenBucket {
         if self.tokens < 0.0 { (-self.tokens / self.quota * 1_000.0).round() as i64 } else { 0 }
     }
 
-    /// Returns true if the bucket is full, and thus equivalent to a new one.
+    /// Refills the bucket, and returns true if it is then full. A full bucket is equivalent to a new one.
     pub fn is_full(&mut self, window: Window, now: Timestamp) -> bool {
         self.refill(self.quota, window, now);
         self.tokens >= self.quota * window.seconds()

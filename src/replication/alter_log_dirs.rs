@@ -6,8 +6,8 @@
 //! 1. Call [`next_step`] with both logs and carry out the returned [`FutureLogStep`], in a loop.
 //! 2. At [`FutureLogStep::UpToDate`], call [`Promotion::next`] with the directory that the metadata assigns to the
 //!    replica, and carry out the returned [`PromotionStep`].
-//! 3. Before [`PromotionStep::Replace`], block appends and repeat step 1 for the last records. If [`epoch_to_begin`]
-//!    returns an epoch, assign it to the future log.
+//! 3. Before [`PromotionStep::Replace`], block appends and repeat step 1 to copy the remaining records. If
+//!    [`epoch_to_begin`] returns an epoch, assign it to the future log.
 //!
 //! ```text
 //!  copying --caught up--> AssignReplicasToDirs sent --metadata has the new directory--> current log replaced
@@ -36,36 +36,36 @@ pub enum FutureLogStep {
 
 /// Compares a future log with the current one.
 ///
-/// Keeps no state between calls, and detects divergence by leader epochs. This is necessary because the current log can
-/// change between calls: it may be truncated, get records from a new leader, or lose its oldest records. After a crash,
-/// either log may be the longer one.
+/// The current log can change between calls: it may be truncated, get records from a new leader, or lose its oldest
+/// records. After a crash, either log may be the longer one. So this function keeps no state between calls, and detects
+/// divergence by leader epochs.
 pub fn next_step(current: &impl LogView, future: &impl LogView) -> FutureLogStep {
-    let (start, end, from) = (current.start(), current.end(), future.end());
+    let (current_start, current_end, future_end) = (current.start(), current.end(), future.end());
     // Start over if the future log ends below the current log's start offset, or starts above it. In the second case
     // the future log lacks records that the current log still has.
-    if from < start || future.start() > start {
-        return FutureLogStep::StartAt(start);
+    if future_end < current_start || future.start() > current_start {
+        return FutureLogStep::StartAt(current_start);
     }
-    if let Some(newest) = future.latest_epoch() {
-        let (epoch, upto) = match (current.end_of_epoch(newest), current.latest_epoch()) {
-            // The current log was truncated to before epoch `newest`, so compare the future log with the current log's
+    if let Some(future_epoch) = future.latest_epoch() {
+        let (epoch, epoch_end) = match (current.end_of_epoch(future_epoch), current.latest_epoch()) {
+            // The current log was truncated to before `future_epoch`, so compare the future log with the current log's
             // latest epoch and end offset instead.
-            ((_, Offset::NONE), Some(latest)) => (latest, end),
-            ((_, Offset::NONE), None) if from == start => (newest, from),
-            ((_, Offset::NONE), None) => return FutureLogStep::StartAt(start),
+            ((_, Offset::NONE), Some(current_epoch)) => (current_epoch, current_end),
+            ((_, Offset::NONE), None) if future_end == current_start => (future_epoch, future_end),
+            ((_, Offset::NONE), None) => return FutureLogStep::StartAt(current_start),
             (found, _) => found,
         };
-        if epoch < newest || upto < from {
-            return match common_end(epoch, upto, future) {
-                common if common < start => FutureLogStep::StartAt(start),
+        if epoch < future_epoch || epoch_end < future_end {
+            return match common_end(epoch, epoch_end, future) {
+                common if common < current_start => FutureLogStep::StartAt(current_start),
                 common => FutureLogStep::Truncate(common),
             };
         }
     }
-    match from.cmp(&end) {
-        std::cmp::Ordering::Less => FutureLogStep::Copy(from),
+    match future_end.cmp(&current_end) {
+        std::cmp::Ordering::Less => FutureLogStep::Copy(future_end),
         std::cmp::Ordering::Equal => FutureLogStep::UpToDate,
-        std::cmp::Ordering::Greater => FutureLogStep::Truncate(end),
+        std::cmp::Ordering::Greater => FutureLogStep::Truncate(current_end),
     }
 }
 
@@ -98,6 +98,7 @@ pub enum PromotionStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promotion {
     target: DirectoryId,
+    /// True once `PromotionStep::Assign` has been returned. The metadata may not have the new directory yet.
     assigned: bool,
 }
 

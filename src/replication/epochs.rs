@@ -94,7 +94,7 @@ impl EpochCache {
         }
     }
 
-    /// Returns the epoch of the record at `offset`, or `None` below the first entry.
+    /// Returns the epoch of the record at `offset`, or `None` if no known epoch starts at or before `offset`.
     pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.starts.iter().take_while(|(_, start)| **start <= offset).last().map(|(epoch, _)| *epoch)
     }

@@ -248,7 +248,7 @@ impl FetchSessions {
         Ok(FetchContext { kind, partitions })
     }
 
-    /// Resolves and caches the names of a session's topic ids. As a result, a topic that is deleted later gets
+    /// Resolves a session's topic ids to names, and caches them. As a result, a topic that is deleted later gets
     /// UNKNOWN_TOPIC_OR_PARTITION in this session, not UNKNOWN_TOPIC_ID.
     pub fn resolve_names(&self, session_id: i32, name_of: impl Fn(TopicId) -> Option<TopicName>) {
         if let Some(session) = self.get(session_id) {
@@ -328,8 +328,9 @@ impl FetchSessions {
     }
 
     fn remove(&self, id: i32) {
-        let evicted = self.cache.lock().remove(id);
-        drop(evicted);
+        let removed = self.cache.lock().remove(id);
+        // Free the session after the cache lock has been released.
+        drop(removed);
     }
 }
 

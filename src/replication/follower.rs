@@ -1,8 +1,8 @@
 //! The follower's side of replication (`AbstractFetcherThread`, KIP-101, KIP-595): what to fetch from a leader, and
 //! whether to append, truncate or wait after each response.
 //!
-//! [`Fetcher`] tracks all partitions that are fetched from one leader, and a [`Follower`] for each of them. Neither
-//! owns a log or a connection. Drive them as follows:
+//! [`Fetcher`] holds a [`Follower`] for each partition that is fetched from one leader. Neither type owns a log or a
+//! connection. Drive them as follows:
 //!
 //! 1. [`Fetcher::add`] starts fetching a partition in a leader epoch. Carry out the returned [`FollowerStep`].
 //! 2. Send the result of [`Fetcher::request`] to the leader. `None` means that no partition is ready: wait until
@@ -49,7 +49,7 @@ pub trait LogView {
 /// The leader's response for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartitionResponse {
-    /// Records from the fetch offset on, or none.
+    /// Zero or more records, starting at the fetch offset.
     Records,
     /// The logs diverge: either the leader's log lacks the follower's last fetched epoch, or that epoch ends below the
     /// fetch offset.
@@ -92,7 +92,7 @@ pub struct Follower {
     in_sync: bool,
     /// Consecutive errors.
     errors: u32,
-    /// The offset of the last truncation, and how many times in a row that truncation was repeated.
+    /// The offset at which the logs last diverged, and the number of consecutive repeats of that divergence.
     truncated_at: (Offset, u32),
     /// The earliest time of the first fetch after a truncation.
     resume_at: Option<Timestamp>,
@@ -246,7 +246,7 @@ impl Follower {
         FollowerStep::Wait
     }
 
-    /// Delays the next fetch after an error: the records could not be appended, or the leader was unreachable.
+    /// Delays the next fetch after a failure, such as an error response, a failed append or an unreachable leader.
     pub fn failed(&mut self, backoff: Backoff) -> FollowerStep {
         self.errors = self.errors.saturating_add(1);
         self.wait(backoff.until(self.errors))
@@ -276,11 +276,11 @@ pub(crate) fn common_end(epoch: LeaderEpoch, end: Offset, log: &impl LogView) ->
         return end.min(log.end());
     }
     match log.end_of_epoch(epoch) {
-        // This log has no end offset for `epoch`: all its epochs are older, or it has none. Fall back to `end`.
+        // `log` has no end offset for `epoch`: all its epochs are older, or it has none. Fall back to `end`.
         (_, Offset::NONE) => end.min(log.end()),
-        (own, ours) if own == epoch => ours.min(end).min(log.end()),
-        // This log lacks `epoch`: truncate to the end of the epoch before it. The next fetch checks that earlier epoch
+        (our_epoch, our_end) if our_epoch == epoch => our_end.min(end).min(log.end()),
+        // `log` lacks `epoch`: truncate to the end of the epoch before it. The next fetch checks that earlier epoch
         // for divergence.
-        (_, ours) => ours.min(log.end()),
+        (_, our_end) => our_end.min(log.end()),
     }
 }

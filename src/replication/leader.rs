@@ -97,7 +97,7 @@ pub struct IsrConfig {
 }
 
 impl Leader {
-    /// Starts a leader epoch on a broker that did not lead the partition before.
+    /// Starts a leader epoch on a broker that has just become the partition's leader.
     ///
     /// `end` is the log end offset, and `high_watermark` is the high watermark that this replica learned as a follower.
     pub fn new(
@@ -134,9 +134,9 @@ impl Leader {
     /// Applies a newer registration of the partition, in which this broker is still the leader; the leader epoch may be
     /// higher.
     ///
-    /// Ignores a registration whose partition epoch is not newer, as when the AlterPartition response arrived first. By
-    /// then the next ISR change may be in flight. Applying the registration would drop that change, so a replica being
-    /// added could stop holding back the high watermark.
+    /// Ignores a registration whose partition epoch is not newer, as when the AlterPartition response arrived first.
+    /// Applying it would drop any pending ISR change sent since that response, and the high watermark could then
+    /// advance past a replica that is joining the ISR.
     pub fn on_metadata(
         &mut self,
         leadership: PartitionLeadership,
@@ -146,16 +146,16 @@ impl Leader {
         if leadership.partition_epoch <= self.partition_epoch || leadership.leader_epoch < self.leader_epoch {
             return LeaderEffects::default();
         }
-        let elected = leadership.leader_epoch > self.leader_epoch;
+        let is_new_epoch = leadership.leader_epoch > self.leader_epoch;
         // Metadata updates can skip leader epochs. After a gap, follower progress must be reset: another broker may
         // have led in between, and the followers may have truncated.
-        let is_successor = leadership.leader_epoch.0 == self.leader_epoch.0 + 1;
+        let is_consecutive = leadership.leader_epoch.0 == self.leader_epoch.0 + 1;
         self.leader_epoch = leadership.leader_epoch;
         self.update_assignment_and_isr(leadership);
-        if elected {
+        if is_new_epoch {
             self.epoch_start = self.end;
             for (id, progress) in &mut self.followers {
-                match is_successor {
+                match is_consecutive {
                     true => progress.reset_for_new_epoch(self.isr.contains(id), self.end, now),
                     false => progress.reset_for_new_leader(self.isr.contains(id), now),
                 }
@@ -201,10 +201,10 @@ impl Leader {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let start_moved = progress.start() != fetch.log_start;
-        let moved = progress.on_fetch(&fetch, self.end, now);
+        let end_moved = progress.on_fetch(&fetch, self.end, now);
         let isr_change = self.expand(fetch.follower, brokers);
-        let raised = if moved { self.advance_high_watermark(now, brokers) } else { LeaderEffects::default() };
-        Ok(LeaderEffects { isr_change, start_moved, ..raised })
+        let effects = if end_moved { self.advance_high_watermark(now, brokers) } else { LeaderEffects::default() };
+        Ok(LeaderEffects { isr_change, start_moved, ..effects })
     }
 
     /// Proposes an ISR without the followers that have not caught up for `replica.lag.time.max.ms`. Followers

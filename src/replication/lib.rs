@@ -15,8 +15,8 @@
 //!   leader, and what to do with each partition of the response.
 //! - [`fetch_sessions`] is the broker's side of incremental fetch sessions (KIP-227, `FetchManager`).
 //! - [`throttle`] measures replication traffic against its quota (KIP-73, `ReplicationQuotaManager`).
-//! - [`alter_log_dirs`] lets a future log catch up with the current one, and decides when to swap them (KIP-113,
-//!   `ReplicaAlterLogDirsThread`).
+//! - [`alter_log_dirs`] controls the move of a replica to another log directory: it lets the future log catch up with
+//!   the current one, and decides when to swap them (KIP-113, `ReplicaAlterLogDirsThread`).
 
 pub mod alter_log_dirs;
 pub mod epochs;

@@ -168,7 +168,7 @@ impl Producers {
                 let (id, sequence) = (batch.producer_id, batch.base_sequence);
                 return Err(ProducerError::Sequence { id, sequence, last: Sequence::NONE });
             }
-            // Check an unknown producer against an empty entry, which rejects an epoch below -1
+            // Check an unknown producer against an empty entry. That entry's epoch is -1, so a lower epoch is rejected
             // (`ProducerAppendInfo.checkProducerEpoch`).
             None => ProducerStateEntry::default().check(batch, origin)?,
         }
@@ -199,16 +199,16 @@ impl Producers {
             // Ignore a control batch without a marker, such as one that compaction has emptied.
             let marker = batch.marker?;
             let entry = self.producers.entry(id).or_default();
-            let ended = entry.end_transaction(batch.producer_epoch, &marker)?;
-            let last_stable = self.ongoing.iter().find(|(_, other)| **other != id).map(|(first, _)| *first);
-            self.ongoing.remove(&ended);
-            self.unreplicated.insert(ended, first_offset);
+            let transaction_start = entry.end_transaction(batch.producer_epoch, &marker)?;
+            let oldest_still_open = self.ongoing.iter().find(|(_, other)| **other != id).map(|(first, _)| *first);
+            self.ongoing.remove(&transaction_start);
+            self.unreplicated.insert(transaction_start, first_offset);
             return Some(CompletedTxn {
                 producer_id: id,
-                first_offset: ended,
+                first_offset: transaction_start,
                 last_offset: first_offset,
                 aborted: !marker.commit,
-                last_stable_offset: last_stable.unwrap_or(first_offset.plus(1)),
+                last_stable_offset: oldest_still_open.unwrap_or(first_offset.plus(1)),
             });
         }
         if self.producers.entry(id).or_default().append(batch, first_offset, last_offset) {

@@ -11,7 +11,7 @@ use model::{NodeId, PartitionIndex, Timestamp};
 /// A rate in bytes per second over the most recent sample windows, and the quota that limits it.
 ///
 /// Bytes are counted after they are sent, so the quota holds on average. One response can exceed one second's quota,
-/// and then nothing more is sent until the average is below the quota.
+/// and then nothing more is sent until the average is within the quota.
 ///
 /// Call [`Throttle::record`] after each transfer for throttled replicas, and [`Throttle::free_at`] or
 /// [`Throttle::is_exceeded`] before the next one.
@@ -77,14 +77,14 @@ impl Throttle {
         let mut total: i128 = self.samples.iter().map(|sample| i128::from(sample.bytes)).sum();
         let mut at = now;
         for sample in &self.samples {
-            let within = self.within(total, sample.begun, at);
+            let within_quota_at = self.within(total, sample.begun, at);
             let expiry = self.expiry(sample);
-            if within < expiry {
-                at = within;
+            if within_quota_at < expiry {
+                at = within_quota_at;
                 break;
             }
-            // This sample expires before the average is within the quota, so continue from its expiry, without its
-            // bytes.
+            // This sample expires before the average is within the quota. Subtract its bytes and continue from its
+            // expiry time.
             total -= i128::from(sample.bytes);
             at = at.max(expiry);
         }
@@ -135,7 +135,7 @@ impl Throttled {
             Some(&"*") => Self::All,
             Some(_) => {
                 let pairs = pairs.filter_map(|pair| pair.split_once(':'));
-                let here = pairs.filter(|(_, of)| of.parse() == Ok(broker.0));
+                let here = pairs.filter(|(_, broker_id)| broker_id.parse() == Ok(broker.0));
                 Self::Partitions(here.filter_map(|(partition, _)| partition.parse().ok()).collect())
             }
         }

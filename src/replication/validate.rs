@@ -72,7 +72,7 @@ pub struct Rules {
 }
 
 impl Default for Rules {
-    /// Returns Kafka's defaults, for a client.
+    /// Returns Kafka's defaults for an append from a Produce request.
     fn default() -> Self {
         Self {
             compression: TargetCompression::Producer,
@@ -95,7 +95,7 @@ impl Default for Rules {
 pub struct Validated {
     /// The bytes to append: the original ones, unless the batch was patched or rebuilt. Whole batches only.
     pub bytes: Bytes,
-    /// One entry for each batch, in order. A client's request always has exactly one.
+    /// One entry for each batch, in order. An append from a client always has exactly one.
     pub batches: Vec<BatchInfo>,
     /// The number of offsets in all batches.
     pub offsets: i64,
@@ -133,7 +133,7 @@ impl ValidationError {
     }
 }
 
-/// Validates `batches` against `rules`, and converts them where Kafka does.
+/// Validates `batches` against `rules`, and converts them in the same cases as Kafka.
 ///
 /// A client's bytes are usually returned unchanged. The header is patched if its timestamp type or maximum timestamp
 /// must change. The batch is rebuilt if the topic uses a different codec, or if compressed records have wrong offsets.

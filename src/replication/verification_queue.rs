@@ -42,8 +42,8 @@ impl<W> VerificationQueue<W> {
     /// Adds a transaction. Returns true if the caller has to start sending.
     ///
     /// Each transactional id is queued at most once, which bounds the queue by the number of producers. For a
-    /// duplicate, `reject` is called with one of the two waiters. The waiter with the lower producer epoch gets
-    /// INVALID_PRODUCER_EPOCH. If the epochs are equal, the client has retried, so the earlier waiter gets
+    /// duplicate, `reject` is called with either the queued waiter or the new one. The waiter with the lower producer
+    /// epoch gets INVALID_PRODUCER_EPOCH. If the epochs are equal, the client has retried, so the queued waiter gets
     /// NETWORK_EXCEPTION.
     pub fn add(&mut self, new: UnverifiedTransaction<W>, reject: impl FnOnce(W, ErrorCode)) -> bool {
         match self.waiting.iter_mut().find(|waiting| waiting.id == new.id) {
@@ -65,9 +65,9 @@ impl<W> VerificationQueue<W> {
     pub fn next_request(&mut self) -> Vec<UnverifiedTransaction<W>> {
         let mut partitions = 0;
         let fitting = self.waiting.iter().take_while(|transaction| {
-            let fits = partitions < MAX_PARTITIONS;
+            let has_room = partitions < MAX_PARTITIONS;
             partitions += transaction.partitions.len();
-            fits
+            has_room
         });
         let count = fitting.count();
         self.is_sending = count > 0;

@@ -1,4 +1,5 @@
-//! Admission of expensive requests: limits how many are handled at a time, and runs long ones on threads of their own.
+//! Admission of expensive requests: limits the total size of the large requests in flight, and moves long-running
+//! requests to separate threads.
 
 use kafka_protocol::messages::ApiKey;
 use tokio::sync::Semaphore;
@@ -11,8 +12,8 @@ use crate::FileSlice;
 const MAX_ENTRIES: u32 = wire::guard::MAX_ENTRIES as u32;
 /// Requests with at most this many entries do not count as large, and are admitted at once.
 const MAX_FREE_ENTRIES: usize = 1_000;
-/// Requests with more entries than this run on a separate thread, so that they do not stall other tasks. Each entry
-/// takes at least a microsecond to handle.
+/// Requests with more entries than this run on a separate thread, so that they do not stall other tasks. Such a
+/// request takes at least 250 microseconds to handle (one per entry).
 pub const LONG_REQUEST_ENTRIES: usize = 250;
 
 /// Permits for large requests, one for each entry.

@@ -40,6 +40,7 @@ pub fn api_versions_response(
     {
         return ApiVersionsResponse::default().with_error_code(ErrorCode::InvalidRequest.code());
     }
+    // Before v4, omit features whose minimum version is 0: older Java clients fail on them.
     let supported = quorum::SUPPORTED
         .iter()
         .filter(|feature| feature.min > 0 || context.knows_features_from_zero())
@@ -67,7 +68,7 @@ fn advertise(api: &Api) -> ApiVersion {
     ApiVersion::default().with_api_key(api.key as i16).with_min_version(api.advertised_min()).with_max_version(api.max)
 }
 
-/// Returns true if the text matches `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?` (KIP-511).
+/// Returns true if a software name or version matches `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?` (KIP-511).
 fn is_software_name(text: &str) -> bool {
     let is_edge = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = text.as_bytes();

@@ -28,7 +28,7 @@ use crate::{CredentialStore, FileSlice, SaslListener};
 /// at any time: the client may have connected with a credential that was about to expire.
 const MIN_REAUTHENTICATION_INTERVAL_MS: u64 = 1_000;
 
-/// The authentication of one client.
+/// Authenticates the client of one connection.
 pub(crate) struct Authenticator {
     verifier: ClientVerifier,
     state: Mutex<State>,
@@ -111,7 +111,7 @@ impl Authenticator {
             Received::RawToken => Some(self.handle_raw_token(frame, session).await),
             Received::Authentication => Some(self.handle_request(frame, session).await),
             Received::Unexpected => {
-                debug!(peer = %session.peer, ?api, "closing a connection: the client is not authenticated");
+                debug!(peer = %session.peer, ?api, "closing a connection: not authenticated, or the session expired");
                 Some(RequestOutcome::Close)
             }
         }
@@ -219,9 +219,9 @@ impl State {
         let credential_ms = user.expires_at_ms.map(|end| (end - host::clock::now().0).max(1));
         let max_ms = Some(listener.max_reauth_ms(mechanism)).filter(|ms| *ms > 0);
         let lifetime_ms = credential_ms.into_iter().chain(max_ms).min().unwrap_or(0);
-        let since = monotonic();
-        let expires = (lifetime_ms > 0).then(|| since.plus_ms(lifetime_ms.unsigned_abs()));
-        let reauthenticated = self.authenticated.is_some().then_some(since);
+        let now = monotonic();
+        let expires = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms.unsigned_abs()));
+        let reauthenticated = self.authenticated.is_some().then_some(now);
         self.authenticated = Some(Authenticated { mechanism, user, reauthenticated, expires });
         self.step = Step::Complete;
         Ok(lifetime_ms)
@@ -235,8 +235,8 @@ impl State {
     /// Returns true if the session has an expiry time, and was not renewed within the last second.
     fn may_authenticate_again(&self) -> bool {
         let authenticated = self.authenticated.as_ref().filter(|it| it.expires.is_some());
-        let is_old = |since: Instant| since.elapsed_ms() >= MIN_REAUTHENTICATION_INTERVAL_MS;
-        matches!(self.step, Step::Complete) && authenticated.is_some_and(|it| it.reauthenticated.is_none_or(is_old))
+        let long_ago = |since: Instant| since.elapsed_ms() >= MIN_REAUTHENTICATION_INTERVAL_MS;
+        matches!(self.step, Step::Complete) && authenticated.is_some_and(|it| it.reauthenticated.is_none_or(long_ago))
     }
 }
 
@@ -262,10 +262,10 @@ impl Handle<SaslHandshakeRequest> for Authenticator {
         let names = self.verifier.listener.mechanisms.iter().map(|mechanism| text(mechanism.name()));
         let response = SaslHandshakeResponse::default().with_mechanisms(names.collect());
         let mut state = self.state.lock();
-        let before = state.authenticated.as_ref().map(|it| it.mechanism);
+        let previous = state.authenticated.as_ref().map(|it| it.mechanism);
         let mut enabled = self.verifier.listener.mechanisms.iter().copied();
         let chosen = enabled.find(|mechanism| mechanism.name() == &*request.mechanism);
-        let chosen = chosen.filter(|chosen| before.is_none_or(|before| before == *chosen));
+        let chosen = chosen.filter(|chosen| previous.is_none_or(|previous| previous == *chosen));
         match chosen.and_then(|chosen| Some((chosen, self.verifier.exchange(chosen)?))) {
             Some((mechanism, exchange)) => {
                 state.step = Step::Tokens { mechanism, exchange, in_requests: context.authenticates_in_requests() };
@@ -274,7 +274,7 @@ impl Handle<SaslHandshakeRequest> for Authenticator {
             None => {
                 state.step = Step::Failed;
                 let (peer, mechanism) = (context.session().peer, &*request.mechanism);
-                info!(%peer, mechanism, "authentication failed: the SASL mechanism is not enabled");
+                info!(%peer, mechanism, "authentication failed: the SASL mechanism is not enabled, or has changed");
                 self.delayed(response.with_error_code(ErrorCode::UnsupportedSaslMechanism.code()))
             }
         }

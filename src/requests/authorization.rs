@@ -47,14 +47,15 @@ struct Rights {
     request: ApiKey,
 }
 
-/// Selects the audit log level of a decision. Filtering a list or reporting authorized operations does not count as an
-/// access attempt.
+/// Selects the audit log level of a decision.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Audit {
+    /// The client tries to perform the operation. A denial is logged at info level.
     Attempt,
     /// A denial is logged at trace level only: another permission may still authorize the request, or the check only
     /// filters a list.
     Alternative,
+    /// The client only asks which operations it may perform. Every decision is logged at trace level.
     Query,
 }
 
@@ -141,8 +142,8 @@ impl Authorization {
         if is_authorized { Ok(()) } else { Err(ApiError::new(code, message)) }
     }
 
-    /// As [`Self::cluster`], for requests that need a permission on either the cluster or the resource itself. A denial
-    /// is logged at trace level only.
+    /// As [`Self::cluster`], but logs a denial at trace level only. Use it when another permission may still authorize
+    /// the request; the caller must check that permission itself.
     pub fn cluster_or_resource(&self, operation: AclOperation) -> bool {
         self.decide(operation, ResourceType::Cluster, CLUSTER, Audit::Alternative)
     }
@@ -152,7 +153,7 @@ impl Authorization {
         self.decide(operation, resource_type, name, Audit::Alternative)
     }
 
-    /// Returns the topics of a request on which `operation` is denied. Names that occur more than once are not checked;
+    /// Returns the topics in `names` for which `operation` is denied. Names that occur more than once are not checked;
     /// the caller must reject them as duplicates.
     pub fn denied_topics<'a>(&self, operation: AclOperation, names: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
         if !self.is_restricted() {

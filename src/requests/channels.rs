@@ -45,12 +45,12 @@ impl UserListener {
     /// clients, chooses the first listener instead. `address` maps a listener's name to its advertised host and port.
     ///
     /// # Errors
-    /// No listener accepts passwords although at least one authenticates its clients, or the TLS or SASL configuration
+    /// Some listener authenticates its clients, but none accepts passwords. Also fails if the TLS or SASL configuration
     /// is invalid.
     pub fn new(config: &SharedConfig, address: impl Fn(&str) -> Option<(String, u16)>) -> Result<Self, String> {
         let current = config.load_full();
         let listeners = &current.listeners;
-        let (mut open, mut is_open_to_all) = (None, true);
+        let (mut first_open, mut all_are_open) = (None, true);
         for name in listeners.advertised.iter().map(|listener| listener.name.as_str()) {
             let protocol = listeners.protocol(name);
             let Some((host, port)) = address(name) else { continue };
@@ -60,7 +60,7 @@ impl UserListener {
                 false => Ok(None),
             };
             if protocol.has_sasl() {
-                is_open_to_all = false;
+                all_are_open = false;
                 let takes_password = |it: &Mechanism| matches!(it, Mechanism::Plain | Mechanism::Scram(_));
                 let mut mechanisms = SaslListener::new(&current, name)?.mechanisms;
                 mechanisms.retain(takes_password);
@@ -70,12 +70,12 @@ impl UserListener {
             } else if protocol.has_tls() && !is_without_client_certificates(&current, name) {
                 // Skip this listener: the console would connect with this node's certificate, giving users the node's
                 // permissions.
-                is_open_to_all = false;
-            } else if open.is_none() {
-                open = Some(Self { address, tls: tls()?, mechanisms: Vec::new() });
+                all_are_open = false;
+            } else if first_open.is_none() {
+                first_open = Some(Self { address, tls: tls()?, mechanisms: Vec::new() });
             }
         }
-        open.filter(|_| is_open_to_all).ok_or_else(|| "no listener has SASL PLAIN or SCRAM enabled".to_owned())
+        first_open.filter(|_| all_are_open).ok_or_else(|| "no listener has SASL PLAIN or SCRAM enabled".to_owned())
     }
 
     /// Returns true if users must log in.
@@ -108,13 +108,13 @@ fn is_without_client_certificates(config: &NodeConfig, listener: &str) -> bool {
     value.is_none_or(|value| value.eq_ignore_ascii_case("none"))
 }
 
-fn channel(shared_config: &SharedConfig, listener: &str, mechanism: &str) -> Result<ChannelBuilder, String> {
+fn channel(shared_config: &SharedConfig, listener: &str, mechanism_key: &str) -> Result<ChannelBuilder, String> {
     let config = &*shared_config.load_full();
     let tls = match config.listeners.protocol(listener).has_tls() {
         true => Some(ClientTls::new(shared_config, listener).map_err(|error| error.to_string())?),
         false => None,
     };
-    Ok(ChannelBuilder { tls, login: login(config, listener, mechanism)?, metrics: None })
+    Ok(ChannelBuilder { tls, login: login(config, listener, mechanism_key)?, metrics: None })
 }
 
 fn login(config: &NodeConfig, listener: &str, key: &str) -> Result<Option<Login>, String> {
@@ -131,7 +131,7 @@ fn login(config: &NodeConfig, listener: &str, key: &str) -> Result<Option<Login>
     let module = login_module(config, listener, mechanism)?;
     let option = |name: &str| {
         let value = module.options.get(name).cloned();
-        value.ok_or_else(|| format!("listener {listener}: sasl.jaas.config of {} has no {name}", mechanism.name()))
+        value.ok_or_else(|| format!("listener {listener}: sasl.jaas.config for {} has no {name}", mechanism.name()))
     };
     Ok(Some(Login::Password { mechanism, user: option("username")?, password: option("password")? }))
 }

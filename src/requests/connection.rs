@@ -1,4 +1,5 @@
-//! The state of a client's connection: decodes the headers of its requests, and converts their responses for `net`.
+//! Handles a client's connection: authenticates the client, decodes request headers, and converts responses to the
+//! types of the `net` crate.
 
 use std::sync::Arc;
 
@@ -29,12 +30,12 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Creates the state of a new connection. `store` is called only on SASL listeners.
+    /// Creates the state of a new connection. `credential_store` is called only on SASL listeners.
     pub fn new(
         peer: PeerInfo,
         config: &Arc<NodeConfig>,
         logins: &LoginSettings,
-        store: impl FnOnce() -> Arc<dyn CredentialStore>,
+        credential_store: impl FnOnce() -> Arc<dyn CredentialStore>,
     ) -> Self {
         let protocol = config.listeners.protocol(&peer.listener);
         let mut session = Session::new(peer.peer.ip(), peer.listener.clone(), protocol);
@@ -50,7 +51,7 @@ impl Connection {
             }
         }
         let sasl = protocol.has_sasl().then(|| logins.sasl(config, &peer.listener));
-        let authenticator = sasl.map(|sasl| Box::new(Authenticator::new(sasl, store())));
+        let authenticator = sasl.map(|sasl| Box::new(Authenticator::new(sasl, credential_store())));
         Self { session: Arc::new(session), peer, request_times: None, authenticator, is_rejected }
     }
 
@@ -63,8 +64,8 @@ impl Connection {
         let authenticator = self.authenticator.as_ref()?;
         let outcome = authenticator.handle(frame, &self.session).await?;
         let before = (&self.session.principal, self.session.is_token_authenticated);
-        let authenticated = authenticator.principal().filter(|(principal, by_token)| (principal, *by_token) != before);
-        if let Some((principal, is_token_authenticated)) = authenticated {
+        let new_identity = authenticator.principal().filter(|(principal, by_token)| (principal, *by_token) != before);
+        if let Some((principal, is_token_authenticated)) = new_identity {
             self.session = Arc::new(Session { principal, is_token_authenticated, ..Session::clone(&self.session) });
         }
         Some(outcome)

@@ -1,4 +1,4 @@
-//! Verifies the credentials of clients that authenticate (`AuthenticateCallbackHandler`).
+//! Verifies client credentials during SASL authentication (`AuthenticateCallbackHandler`).
 
 use std::sync::Arc;
 
@@ -30,9 +30,9 @@ pub(crate) struct ClientVerifier {
     pub(crate) store: Arc<dyn CredentialStore>,
 }
 
-/// The state of a mechanism's exchange with a client.
+/// The state of a SASL exchange with a client.
 pub(crate) enum Exchange {
-    /// An exchange that is a pure state machine, without I/O.
+    /// PLAIN, SCRAM or OAUTHBEARER: a pure state machine, without I/O.
     Pure(Box<SaslServer>),
     Kerberos(Box<kerberos::SaslServer>),
 }
@@ -55,9 +55,9 @@ impl ClientVerifier {
             Exchange::Pure(server) => {
                 if let (SaslServer::OAuthBearer(_), Some(TokenRules::Signed(keys, _))) =
                     (&**server, &self.listener.token_rules)
-                    && let Some(token) = bearer_token_in(token)
+                    && let Some(bearer_token) = bearer_token_in(token)
                 {
-                    self.store.json_web_keys().prepare(keys, token).await;
+                    self.store.json_web_keys().prepare(keys, bearer_token).await;
                 }
                 server.evaluate(token, self)
             }

@@ -115,14 +115,14 @@ mod tests {
     }
 
     #[test]
-    fn creating_or_describing_a_token_leaves_no_secret_behind() {
+    fn computing_an_hmac_does_not_cache_it() {
         let tokens = enabled();
         assert_eq!(tokens.hmac("id"), delegation_token_hmac("secret", "id"));
         assert!(tokens.derived.lock().is_empty());
     }
 
     #[test]
-    fn a_login_drops_the_secrets_of_removed_tokens() {
+    fn a_credential_lookup_evicts_the_secrets_of_removed_tokens() {
         let tokens = enabled();
         for id in ["removed", "next"] {
             assert!(tokens.credential(&Image::default(), ScramMechanism::Sha256, id).is_some());

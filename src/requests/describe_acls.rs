@@ -10,15 +10,16 @@ use wire::HandlerResponse;
 use crate::text::{owned_or_none, text, text_or_null};
 use crate::{Authorization, FileSlice};
 
-/// Builds the response of a broker or a controller. If no authorizer is configured (`is_enabled` is false), responds
-/// with SECURITY_DISABLED, as `kafka-acls` and MirrorMaker expect.
+/// Builds the response of a broker or a controller. If no authorizer is configured (`has_authorizer` is false),
+/// responds with SECURITY_DISABLED, as `kafka-acls` and MirrorMaker expect.
 pub fn describe_acls(
     rights: &Authorization,
-    is_enabled: bool,
+    has_authorizer: bool,
     image: &Image,
     request: DescribeAclsRequest,
 ) -> HandlerResponse<DescribeAclsResponse, FileSlice> {
     let codes = [request.resource_type_filter, request.pattern_type_filter, request.operation, request.permission_type];
+    // Code 0 is UNKNOWN, which makes the request malformed.
     if codes.contains(&0) {
         return HandlerResponse::Close;
     }
@@ -36,7 +37,7 @@ pub fn describe_acls(
         let message = text_or_null(error.message);
         return response.with_error_code(error.code.code()).with_error_message(message).into();
     }
-    if !is_enabled {
+    if !has_authorizer {
         let message = text("No Authorizer is configured on the broker");
         return response.with_error_code(ErrorCode::SecurityDisabled.code()).with_error_message(Some(message)).into();
     }

@@ -79,7 +79,7 @@ pub fn configs_of(
 ) -> Result<Vec<DescribedConfig>, ConfigError> {
     let name = &*resource.resource_name;
     let kind = ResourceType(resource.resource_type);
-    let own = settings(image, &ConfigResource::new(kind, name));
+    let overrides = settings(image, &ConfigResource::new(kind, name));
     let result = match kind {
         ResourceType::TOPIC => {
             TopicName::check(name)
@@ -87,7 +87,7 @@ pub fn configs_of(
             if image.topic(name).is_none() {
                 return Err(ConfigError(ErrorCode::UnknownTopicOrPartition, None));
             }
-            config::describe(node, Resource::Topic(&own))
+            config::describe(node, Resource::Topic(&overrides))
         }
         ResourceType::BROKER if name.is_empty() => config::describe(node, Resource::BrokerDefault),
         ResourceType::BROKER => {
@@ -105,11 +105,11 @@ pub fn configs_of(
         ResourceType::CLIENT_METRICS if name.is_empty() => {
             return Err(ConfigError::invalid("Client metrics subscription name must not be empty"));
         }
-        ResourceType::CLIENT_METRICS => config::describe(node, Resource::ClientMetrics(&own)),
+        ResourceType::CLIENT_METRICS => config::describe(node, Resource::ClientMetrics(&overrides)),
         ResourceType::GROUP if name.is_empty() => {
             return Err(ConfigError::invalid("Group name must not be empty"));
         }
-        ResourceType::GROUP => config::describe(node, Resource::Group(&own)),
+        ResourceType::GROUP => config::describe(node, Resource::Group(&overrides)),
         ResourceType(other) => {
             return Err(ConfigError::invalid(format!("Unexpected resource type {other} for resource {name}")));
         }

@@ -43,7 +43,7 @@ struct Keys {
 }
 
 impl JsonWebKeys {
-    /// Fetches the keys if that is necessary to verify a token.
+    /// Fetches the keys if they are stale or lack the token's key. A `file:` URL is reread regardless.
     ///
     /// If the token's key is unknown, the client waits for the fetch. If the keys are only stale, one client waits for
     /// the refresh while the others keep using the cached keys.
@@ -113,10 +113,10 @@ impl Keys {
     fn matching<'a>(&'a self, header: &'a Header) -> impl Iterator<Item = &'a Jwk> {
         self.keys.iter().filter(|key| {
             let common = &key.common;
-            let is_algorithm =
+            let algorithm_matches =
                 common.key_algorithm.is_none_or(|algorithm| algorithm.to_string() == format!("{:?}", header.alg));
             let is_for_signatures = !matches!(common.public_key_use, Some(PublicKeyUse::Encryption));
-            (header.kid.is_none() || common.key_id == header.kid) && is_algorithm && is_for_signatures
+            (header.kid.is_none() || common.key_id == header.kid) && algorithm_matches && is_for_signatures
         })
     }
 }

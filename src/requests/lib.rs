@@ -1,7 +1,7 @@
 //! Code shared by the request handlers of brokers and controllers.
 //!
 //! - [`Connection`] decodes the header of each request, and hands the response back to `net`.
-//! - [`Admission`] limits expensive requests.
+//! - [`Admission`] limits how many expensive requests are handled at a time.
 //! - [`Authorization`] checks the permissions of a request's client.
 //! - [`authentication`] runs the SASL exchange with clients; [`SaslListener`] holds its configuration.
 //! - [`LoginSettings`] caches the parsed SASL settings and principal mapping rules of each listener.

@@ -25,7 +25,7 @@ where
     handle_with(node, &context, request).await
 }
 
-/// Returns the API of a request, in the version that this node sends.
+/// Returns the API of request type `R`, limited to the version that this node sends.
 pub fn api_of<R: ClientRequest>() -> Option<Api> {
     let key = ApiKey::try_from(R::KEY).ok()?;
     Some(Api { key, min: R::VERSION, max: R::VERSION, shape: R::RESPONSE_SHAPE })

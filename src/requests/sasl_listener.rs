@@ -93,8 +93,8 @@ impl SaslListener {
             false => None,
         };
         let max_reauth_ms = |mechanism: &Mechanism| {
-            let own = format!("{}.connections.max.reauth.ms", mechanism.name().to_lowercase());
-            let ms = config.own_listener_value(listener, &own).and_then(Value::as_i64);
+            let key = format!("{}.connections.max.reauth.ms", mechanism.name().to_lowercase());
+            let ms = config.own_listener_value(listener, &key).and_then(Value::as_i64);
             let of_listener = || config.listener_value(listener, "connections.max.reauth.ms").and_then(Value::as_i64);
             (*mechanism, ms.or_else(of_listener).unwrap_or(0))
         };

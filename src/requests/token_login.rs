@@ -38,12 +38,12 @@ pub(crate) fn token_login(config: &NodeConfig, listener: &str) -> Result<TokenLo
             return Err(invalid(text));
         }
     };
-    let number = |key: &str| config.listener_value(listener, &format!("sasl.login.refresh.{key}"));
+    let refresh_value = |key: &str| config.listener_value(listener, &format!("sasl.login.refresh.{key}"));
     let rules = RefreshRules {
-        window_factor: number("window.factor").and_then(Value::as_f64).unwrap_or_default(),
-        window_jitter: number("window.jitter").and_then(Value::as_f64).unwrap_or_default(),
-        min_period_seconds: number("min.period.seconds").and_then(Value::as_i64).unwrap_or_default(),
-        buffer_seconds: number("buffer.seconds").and_then(Value::as_i64).unwrap_or_default(),
+        window_factor: refresh_value("window.factor").and_then(Value::as_f64).unwrap_or_default(),
+        window_jitter: refresh_value("window.jitter").and_then(Value::as_f64).unwrap_or_default(),
+        min_period_seconds: refresh_value("min.period.seconds").and_then(Value::as_i64).unwrap_or_default(),
+        buffer_seconds: refresh_value("buffer.seconds").and_then(Value::as_i64).unwrap_or_default(),
     };
     Ok(TokenLogin::new(source, rules))
 }

@@ -63,11 +63,11 @@ pub fn parse(argument: &str, random_salt: Bytes) -> Result<NewUser, String> {
         let unknown: Vec<&str> = values.into_keys().collect();
         return Err(format!("Unknown SCRAM configurations: {}", unknown.join(", ")));
     }
-    let (salt, password) = match (password, salted, salt) {
+    let (salt, salted_password) = match (password, salted, salt) {
         (Some(password), _, salt) => {
             let salt = salt.unwrap_or(random_salt);
-            let password = mechanism.salted_password(password, &salt, iterations);
-            (salt, password)
+            let salted_password = mechanism.salted_password(password, &salt, iterations);
+            (salt, salted_password)
         }
         (None, Some(salted), Some(salt)) => (salt, SaltedPassword(decode("saltedPassword", salted)?)),
         (None, Some(_), None) => return Err("You must supply 'salt' with 'saltedpassword' to add-scram".to_owned()),
@@ -75,7 +75,7 @@ pub fn parse(argument: &str, random_salt: Bytes) -> Result<NewUser, String> {
             return Err("You must supply one of 'password' or 'saltedpassword' to add-scram".to_owned());
         }
     };
-    Ok(NewUser { name, mechanism, credential: mechanism.credential(salt, &password, iterations) })
+    Ok(NewUser { name, mechanism, credential: mechanism.credential(salt, &salted_password, iterations) })
 }
 
 #[cfg(test)]

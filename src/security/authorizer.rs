@@ -97,8 +97,8 @@ impl Client {
     }
 
     fn matches(&self, acl: &Acl) -> bool {
-        let is_principal = acl.principal == self.principal || acl.principal == WILDCARD_PRINCIPAL;
-        is_principal && (acl.host == WILDCARD || acl.host == self.host)
+        let principal_matches = acl.principal == self.principal || acl.principal == WILDCARD_PRINCIPAL;
+        principal_matches && (acl.host == WILDCARD || acl.host == self.host)
     }
 }
 
@@ -162,8 +162,8 @@ impl Authorizer {
         let (mut denied, mut denied_prefixes, mut allowed) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         let mut all_allowed = false;
         let is_relevant = |acl: &&Acl| {
-            let is_operation = acl.operation == operation || acl.operation == AclOperation::All;
-            acl.resource_type == resource_type && is_operation && client.matches(acl)
+            let operation_matches = acl.operation == operation || acl.operation == AclOperation::All;
+            acl.resource_type == resource_type && operation_matches && client.matches(acl)
         };
         for acl in acls.iter().map(|(acl, _)| acl).filter(is_relevant) {
             let name = acl.resource_name.as_str();
@@ -203,10 +203,13 @@ impl<'a> Search<'a> {
     /// Scans the ACLs, starting at `name` and moving to ever shorter prefixes of the resource name. Returns the first
     /// ACL that denies the operation.
     ///
-    /// As in Apache Kafka, a literal ACL for `*` does not apply to longer resource names that start with `*`.
+    /// ACLs are sorted by descending name, then by pattern type. `first_pattern` is the pattern type to start at;
+    /// `Unknown` sorts before all others.
+    ///
+    /// As in Apache Kafka, the wildcard ACL (literal `*`) does not match longer names that start with `*`, like `*a`.
     fn scan(&mut self, acls: &'a Acls, name: &str, first_pattern: PatternType) -> Option<&'a Acl> {
         let (resource_type, resource_name) = self.resource;
-        let first = |name: &str| Acl {
+        let start_key = |name: &str| Acl {
             resource_type,
             resource_name: name.to_owned(),
             pattern_type: first_pattern,
@@ -215,7 +218,7 @@ impl<'a> Search<'a> {
             operation: AclOperation::Unknown,
             permission_type: AclPermissionType::Unknown,
         };
-        let mut candidates = acls.starting_at(first(name));
+        let mut candidates = acls.starting_at(start_key(name));
         while let Some(acl) = candidates.next().filter(|acl| acl.resource_type == resource_type) {
             let common = common_prefix(resource_name, &acl.resource_name);
             let is_literal = acl.pattern_type == PatternType::Literal;
@@ -225,7 +228,7 @@ impl<'a> Search<'a> {
                 }
             } else if !(is_literal && acl.resource_name == WILDCARD) {
                 // Jump to the ACLs for `common`: none of the skipped names can be a prefix of the resource name.
-                candidates = acls.starting_at(first(common));
+                candidates = acls.starting_at(start_key(common));
                 continue;
             }
             self.is_covered = true;
@@ -241,7 +244,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns true if the ACL applies to the operation. Allowing Read, Write, Delete or Alter also allows Describe;
-    /// denying them does not deny Describe.
+    /// denying them does not deny Describe. Likewise, allowing AlterConfigs also allows DescribeConfigs.
     fn has_operation(&self, acl: &Acl) -> bool {
         use AclOperation::*;
         let is_allow = acl.permission_type == AclPermissionType::Allow;

@@ -62,19 +62,19 @@ impl RefreshRules {
     /// Returns when to refresh a newly obtained token, in milliseconds since 1970. `random` is between 0 and 1.
     pub fn refresh_at_ms(&self, token: &BearerToken, now: Timestamp, random: f64) -> i64 {
         let (now, end) = (now.0, token.expires_at_ms);
-        let share = self.window_factor + self.window_jitter * random;
-        let after = |start: i64| start.saturating_add((end.saturating_sub(start) as f64 * share) as i64);
+        let fraction = self.window_factor + self.window_jitter * random;
+        let refresh_from = |start: i64| start.saturating_add((end.saturating_sub(start) as f64 * fraction) as i64);
         let earliest = now.saturating_add(self.min_period_seconds.saturating_mul(1_000));
         let latest = end.saturating_sub(self.buffer_seconds.saturating_mul(1_000));
         match earliest > latest {
             // The remaining lifetime is less than `min_period_seconds` plus `buffer_seconds`, so ignore both settings.
-            true => after(now),
-            false => after(token.issued_at_ms.unwrap_or(now)).clamp(earliest, latest),
+            true => refresh_from(now),
+            false => refresh_from(token.issued_at_ms.unwrap_or(now)).clamp(earliest, latest),
         }
     }
 }
 
-/// Creates unsigned tokens, for tests (`OAuthBearerUnsecuredLoginCallbackHandler`).
+/// Creates unsigned tokens, for development and test clusters (`OAuthBearerUnsecuredLoginCallbackHandler`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct UnsecuredTokens {
     claims: Claims,
@@ -129,7 +129,7 @@ impl UnsecuredTokens {
     }
 }
 
-/// Splits a list whose first character is the separator.
+/// Splits a list whose first character is the separator, such as `|read|write`.
 fn list(value: &str) -> Value {
     let mut rest = value.chars();
     match rest.next() {

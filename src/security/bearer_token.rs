@@ -80,7 +80,7 @@ impl UnsecuredTokenRules {
         })
     }
 
-    /// Returns the user of a token.
+    /// Validates a token, and returns its user.
     ///
     /// # Errors
     /// The token is invalid, expired, or lacks a scope.
@@ -126,7 +126,7 @@ impl UnsecuredTokenRules {
             None => return Ok(BTreeSet::new()),
             Some(Value::Array(scopes)) => scopes.iter().filter_map(Value::as_str).collect(),
             Some(Value::String(scope)) => vec![scope.as_str()],
-            Some(_) => return Err(TokenRejection::new(format!("{} is not a list", self.scope_claim))),
+            Some(_) => return Err(TokenRejection::new(format!("{} is neither a string nor a list", self.scope_claim))),
         };
         Ok(scopes.into_iter().map(str::trim).filter(|scope| !scope.is_empty()).collect())
     }
@@ -156,7 +156,7 @@ pub struct SignedTokenRules {
 }
 
 impl SignedTokenRules {
-    /// Returns the user of a token.
+    /// Validates a token's claims, and returns its user.
     ///
     /// # Errors
     /// A claim is missing or invalid, or the token has expired.
@@ -313,7 +313,10 @@ mod tests {
             claims[key] = value;
             assert!(validate(&claims).is_err(), "{claims}");
         }
-        let any = SignedTokenRules { audiences: Vec::new(), ..rules.clone() };
-        assert!(any.validate(valid.as_object().unwrap(), NOW).is_err(), "an unexpected audience should be rejected");
+        let without_audiences = SignedTokenRules { audiences: Vec::new(), ..rules.clone() };
+        assert!(
+            without_audiences.validate(valid.as_object().unwrap(), NOW).is_err(),
+            "an unexpected audience should be rejected"
+        );
     }
 }

@@ -147,16 +147,16 @@ impl Iterator for Tokens<'_> {
     type Item = Token;
 
     fn next(&mut self) -> Option<Token> {
-        let is_word = |c: &char| c.is_alphanumeric() || ['.', '-', '_', '$'].contains(c);
+        let is_word_char = |c: &char| c.is_alphanumeric() || ['.', '-', '_', '$'].contains(c);
         loop {
             let first = self.0.next()?;
             match first {
                 c if c.is_whitespace() || c.is_control() => {}
                 '/' => self.skip_comment(),
                 '"' | '\'' => return Some(Token::Word(self.quoted(first))),
-                c if is_word(&c) => {
+                c if is_word_char(&c) => {
                     let mut word = String::from(c);
-                    while let Some(c) = self.0.next_if(is_word) {
+                    while let Some(c) = self.0.next_if(is_word_char) {
                         word.push(c);
                     }
                     return Some(Token::Word(word));
@@ -171,12 +171,12 @@ impl Tokens<'_> {
     /// Skips `/* ... */`, or the rest of the line.
     fn skip_comment(&mut self) {
         let is_block = self.0.next_if_eq(&'*').is_some();
-        let mut before = ' ';
+        let mut previous = ' ';
         for c in self.0.by_ref() {
-            if if is_block { before == '*' && c == '/' } else { c == '\n' } {
+            if if is_block { previous == '*' && c == '/' } else { c == '\n' } {
                 return;
             }
-            before = c;
+            previous = c;
         }
     }
 
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_login_module_has_options() {
+    fn a_login_module_is_parsed_with_its_options() {
         let text =
             "a.b.Plain$Module /* a comment */ Required\n  username=\"admin\"\n  user_a-b='it\\'s \"x\"' // end\n n=1 ;";
         let module = parse(text).unwrap();
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_sections() {
+    fn a_file_is_parsed_into_sections() {
         let text = "// of the brokers\nKafkaServer {\n  A required x=\"a\\\\b\\\"c\";\n  B required;\n};\nClient { };";
         let sections = parse_file(text).unwrap();
         let modules = &sections["KafkaServer"];

@@ -30,10 +30,10 @@ impl KerberosLogin {
     pub fn new(options: &BTreeMap<String, String>, service: Option<&str>) -> Result<Self, String> {
         let option = |name: &str| options.get(name).map(String::as_str);
         let service = match (option("serviceName"), service) {
-            (Some(own), Some(other)) if own != other => {
-                return Err(format!("serviceName is {own}, but sasl.kerberos.service.name is {other}"));
+            (Some(from_jaas), Some(from_config)) if from_jaas != from_config => {
+                return Err(format!("serviceName is {from_jaas}, but sasl.kerberos.service.name is {from_config}"));
             }
-            (own, other) => own.or(other).ok_or("sasl.kerberos.service.name is not set")?,
+            (from_jaas, from_config) => from_jaas.or(from_config).ok_or("sasl.kerberos.service.name is not set")?,
         };
         if option("useKeyTab") != Some("true") {
             return Err("Krb5LoginModule needs useKeyTab=true".to_owned());
@@ -72,6 +72,7 @@ struct Replace {
 struct Substitution {
     from: Regex,
     to: String,
+    /// The `g` flag: replace every match, not only the first.
     is_repeated: bool,
 }
 
@@ -173,7 +174,7 @@ impl Replace {
             let text = piece.trim_start_matches(|c: char| c.is_ascii_digit());
             let number = piece.strip_suffix(text).and_then(|number| number.parse::<usize>().ok());
             let part = number.and_then(|number| parts.get(number));
-            name += part.ok_or_else(|| format!("{} refers to a part that the principal lacks", self.format))?;
+            name += part.ok_or_else(|| format!("the rule format {} refers to a missing component", self.format))?;
             name += text;
         }
         Ok(name)

@@ -82,7 +82,7 @@ impl SslPrincipalMapper {
             Rule::Default => Some(distinguished_name.to_owned()),
             Rule::Replace { whole, .. } if !whole.is_match(distinguished_name) => None,
             Rule::Replace { pattern, replacement, case, .. } => {
-                let name = pattern.replace_all(distinguished_name, |found: &Captures<'_>| expand(replacement, found));
+                let name = pattern.replace_all(distinguished_name, |groups: &Captures<'_>| expand(replacement, groups));
                 Some(match case {
                     None => name.into_owned(),
                     Some(Case::Lower) => name.to_lowercase(),
@@ -108,7 +108,7 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 /// Expands references such as `$1` and `${name}`, as Java does: if there is no group 12, `$12` is group 1 followed by a
 /// literal 2. A reference to a group number that does not exist is left unchanged. A named group that is unknown or did
 /// not match expands to an empty string.
-pub(crate) fn expand(replacement: &str, found: &Captures<'_>) -> String {
+pub(crate) fn expand(replacement: &str, groups: &Captures<'_>) -> String {
     let mut expanded = String::new();
     let mut rest = replacement;
     while let Some(c) = rest.chars().next() {
@@ -122,15 +122,15 @@ pub(crate) fn expand(replacement: &str, found: &Captures<'_>) -> String {
         if c == '$'
             && let Some((name, after)) = rest.strip_prefix('{').and_then(|inner| inner.split_once('}'))
         {
-            expanded.push_str(found.name(name).map_or("", |group| group.as_str()));
+            expanded.push_str(groups.name(name).map_or("", |group| group.as_str()));
             rest = after;
             continue;
         }
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let exists = |len: &usize| rest[..*len].parse().is_ok_and(|group: usize| group < found.len());
+        let exists = |len: &usize| rest[..*len].parse().is_ok_and(|group: usize| group < groups.len());
         match (1..=digits).rev().find(exists).filter(|_| c == '$') {
             Some(len) => {
-                let group = rest[..len].parse().ok().and_then(|group| found.get(group));
+                let group = rest[..len].parse().ok().and_then(|group| groups.get(group));
                 expanded.push_str(group.map_or("", |group| group.as_str()));
                 rest = &rest[len..];
             }
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_rules_are_rejected() {
+    fn an_empty_rule_list_matches_nothing_and_invalid_rules_are_rejected() {
         assert!(SslPrincipalMapper::new("").unwrap().name("CN=a").is_none());
         for rules in
             ["default", "DEFAUL", "DEFAULT/L", "RULE:CN=(.*)", "RULE:a/b/L/U", "RULE:a", "RULE:(/a/", "DEFAULT,x"]

@@ -1,4 +1,4 @@
-//! The exchanges of the SASL mechanisms PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628), for both sides.
+//! Client and server for the SASL mechanisms PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628).
 
 mod client;
 mod oauthbearer;
@@ -82,7 +82,7 @@ pub enum Evaluation {
     Challenge(Vec<u8>),
     /// The client is authenticated.
     Complete {
-        /// The last token for the client. It may be empty, but must be sent.
+        /// The last SASL token for the client. It may be empty, but must be sent.
         token: Vec<u8>,
         /// The user.
         user: AuthenticatedUser,
@@ -148,7 +148,7 @@ impl SaslServer {
         }
     }
 
-    /// Evaluates the next token of the client.
+    /// Evaluates the client's next SASL token.
     ///
     /// # Errors
     /// Authentication failed, which ends the exchange.

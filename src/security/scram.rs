@@ -26,9 +26,9 @@ pub enum ScramMechanism {
 pub struct ScramCredential {
     /// The salt.
     pub salt: Bytes,
-    /// The hash of the client's key, which verifies the client.
+    /// The hash of the RFC's `ClientKey`. The server uses it to verify the client's proof.
     pub stored_key: Bytes,
-    /// The server's key, with which the server proves that it has the credential.
+    /// The RFC's `ServerKey`. The server uses it to prove that it has the credential.
     pub server_key: Bytes,
     /// The number of iterations that the password was hashed with.
     pub iterations: i32,
@@ -70,15 +70,15 @@ impl ScramMechanism {
     /// Hashes a password (`Hi` in the RFC).
     pub fn salted_password(self, password: &str, salt: &[u8], iterations: i32) -> SaltedPassword {
         let rounds = iterations.max(1).unsigned_abs();
-        let (mut short, mut long) = ([0; 32], [0; 64]);
+        let (mut sha256, mut sha512) = ([0; 32], [0; 64]);
         SaltedPassword(match self {
             Self::Sha256 => {
-                pbkdf2::pbkdf2_hmac::<Sha256>(password.as_bytes(), salt, rounds, &mut short);
-                Bytes::copy_from_slice(&short)
+                pbkdf2::pbkdf2_hmac::<Sha256>(password.as_bytes(), salt, rounds, &mut sha256);
+                Bytes::copy_from_slice(&sha256)
             }
             Self::Sha512 => {
-                pbkdf2::pbkdf2_hmac::<Sha512>(password.as_bytes(), salt, rounds, &mut long);
-                Bytes::copy_from_slice(&long)
+                pbkdf2::pbkdf2_hmac::<Sha512>(password.as_bytes(), salt, rounds, &mut sha512);
+                Bytes::copy_from_slice(&sha512)
             }
         })
     }

@@ -37,7 +37,7 @@ pub enum CheckpointError {
     Malformed(String, usize),
 }
 
-/// Reads the checkpoint `name` of a directory; a missing or empty file has no offsets.
+/// Reads the checkpoint file `name` in `dir`; a missing or empty file has no offsets.
 pub fn read(dir: &Path, name: &str) -> Result<Offsets, CheckpointError> {
     match host::fs::read_to_string(dir.join(name)) {
         Ok(text) => parse(&text).map_err(|line| CheckpointError::Malformed(dir.join(name).display().to_string(), line)),
@@ -46,7 +46,7 @@ pub fn read(dir: &Path, name: &str) -> Result<Offsets, CheckpointError> {
     }
 }
 
-/// Replaces the checkpoint `name` of a directory atomically.
+/// Replaces the checkpoint file `name` in `dir` atomically.
 pub fn write(dir: &Path, name: &str, offsets: &Offsets) -> Result<(), CheckpointError> {
     Ok(replace(dir, name, offsets)?)
 }
@@ -58,8 +58,8 @@ fn replace(dir: &Path, name: &str, offsets: &Offsets) -> std::io::Result<()> {
 /// The text of a checkpoint: version, number of partitions, and a line for each partition.
 pub fn to_text(offsets: &Offsets) -> String {
     let mut out = format!("{VERSION}\n{}\n", offsets.len());
-    for (at, offset) in offsets {
-        let _ = writeln!(out, "{} {} {offset}", at.topic, at.partition);
+    for (topic_partition, offset) in offsets {
+        let _ = writeln!(out, "{} {} {offset}", topic_partition.topic, topic_partition.partition);
     }
     out
 }
@@ -72,7 +72,7 @@ fn parse(text: &str) -> Result<Offsets, usize> {
         Some(VERSION) => {}
         Some(_) => return Err(1),
     }
-    let expected: usize = lines.next().and_then(|n| n.parse().ok()).ok_or(2usize)?;
+    let expected_count: usize = lines.next().and_then(|n| n.parse().ok()).ok_or(2usize)?;
     let mut offsets = Offsets::new();
     let mut count = 0;
     for line in lines {
@@ -84,10 +84,10 @@ fn parse(text: &str) -> Result<Offsets, usize> {
             let offset = words.next()?.parse().ok()?;
             words.next().is_none().then(|| (TopicPartition::new(topic, partition), Offset(offset)))
         })();
-        let (at, offset) = entry.ok_or(count + 2)?;
-        offsets.insert(at, offset);
+        let (topic_partition, offset) = entry.ok_or(count + 2)?;
+        offsets.insert(topic_partition, offset);
     }
-    if count == expected { Ok(offsets) } else { Err(2) }
+    if count == expected_count { Ok(offsets) } else { Err(2) }
 }
 
 #[cfg(test)]

@@ -61,7 +61,7 @@ impl LogDir {
         self.id
     }
 
-    /// Returns whether the directory is online. Requests for logs of an offline one fail with KAFKA_STORAGE_ERROR.
+    /// Returns whether the directory is online. If it is offline, requests for its logs fail with KAFKA_STORAGE_ERROR.
     pub fn is_online(&self) -> bool {
         self.failure.get().is_none()
     }
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_failure_is_reported() {
+    fn only_the_first_failure_is_reported() {
         let dir = LogDir::new("/data".into(), DirectoryId::ZERO);
         assert!(dir.is_online());
         assert!(dir.watch(Err::<(), _>("disk on fire")).is_err());

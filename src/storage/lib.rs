@@ -1,6 +1,6 @@
 //! Partition logs on disk, in Apache Kafka's format: segments, indexes, recovery, retention, compaction, checkpoints.
 //!
-//! [`manager::LogManager`] holds all logs of a broker, in all of its `log.dirs`. It is used in this order:
+//! [`manager::LogManager`] holds all logs of a broker, in all of its `log.dirs`. Its methods, from startup to shutdown:
 //!
 //! 1. `open` locks the directories and checks their `meta.properties`.
 //! 2. `load` opens every log, with recovery after an unclean shutdown.

@@ -79,7 +79,8 @@ pub struct Log {
     log_end: RwLock<LogEnd>,
     start: AtomicI64,
     high_watermark: AtomicI64,
-    /// The first offset of the oldest transaction that is open or whose marker is not replicated yet, or `i64::MAX`.
+    /// The first offset of the oldest transaction that is open or whose marker is not replicated yet; `i64::MAX` if
+    /// there is none.
     first_unstable: AtomicI64,
     recovery_point: AtomicI64,
     epochs: RwLock<EpochCache>,
@@ -92,7 +93,7 @@ pub struct Log {
     /// True if a sealed (no longer active) segment has unsynced files, for example its indexes.
     is_sealed_dirty: AtomicBool,
     /// The checkpoints of the log directory, and this log's key in them; `None` once the log is deleted. The read lock
-    /// is held while the log writes to them.
+    /// is held while the log writes a checkpoint, so that deleting the log waits for that write.
     checkpoints: RwLock<Option<(Arc<DirCheckpoints>, TopicPartition)>>,
     /// Incremented before each truncation. A flush or copy step that overlaps a truncation discards its result.
     truncations: AtomicU64,
@@ -146,8 +147,8 @@ struct Writer {
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// True if the recovery point on disk must be lowered before the next roll. The value on disk marks the active
-    /// segment as flushed, but that segment's indexes were rebuilt and are not synced yet.
+    /// True if the recovery point was lowered only in memory, and must be checkpointed before the next roll. Otherwise
+    /// recovery could trust the rolled segment's indexes, which were rebuilt and are not synced yet.
     is_limited: bool,
     closed: bool,
 }

@@ -1,4 +1,5 @@
-//! All logs of a broker, in all of its `log.dirs` (`LogManager`). See the crate documentation for the call order.
+//! All logs of a broker, in all of its `log.dirs` (`LogManager`). The crate documentation says in which order to call
+//! the manager's methods.
 //!
 //! A failed log directory goes offline with its logs; the others stay online. The metadata log is not managed here: the
 //! quorum keeps it, either in one of these directories or in a separate one.
@@ -109,13 +110,14 @@ struct Directory {
     dir: Arc<LogDir>,
     /// The directory's file lock; `None` after shutdown, or if the directory was never online.
     lock: Mutex<Option<DirLock>>,
+    /// The clean shutdown marker found at startup, if any.
     clean: Option<CleanShutdown>,
     /// True once all logs of the directory are loaded. Until then, a shutdown writes neither the checkpoints nor the
     /// clean shutdown marker.
     loaded: AtomicBool,
     /// True if logs were created or deleted since the directory was last synced.
     changed: AtomicBool,
-    /// True if a log was truncated below the offset that `cleaner-offset-checkpoint` has for it.
+    /// True if a log was truncated below its offset in `cleaner-offset-checkpoint`.
     cleaner_checkpoint_stale: AtomicBool,
     /// True if logs were deleted, or moved into or out of this directory: the checkpoints must be rewritten.
     checkpoints_stale: AtomicBool,
@@ -233,7 +235,7 @@ impl LogManager {
         }
     }
 
-    /// Decides whether an error affects one partition or the whole log directory.
+    /// Marks the log as corrupt or takes its whole log directory offline, depending on the error.
     fn handle_error(&self, at: &TopicPartition, Hosted { log, dir }: &Hosted, error: &StorageError) {
         match error {
             // Nothing to do: the log has been deleted, or the broker is shutting down.

@@ -20,7 +20,7 @@ pub struct MetaProperties {
     pub directory_id: Option<DirectoryId>,
 }
 
-/// Why a `meta.properties` is invalid.
+/// An error in reading, parsing or writing `meta.properties`.
 #[derive(Debug, thiserror::Error)]
 pub enum MetaPropertiesError {
     /// The file cannot be read or written.

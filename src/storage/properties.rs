@@ -26,14 +26,14 @@ fn split(line: &str) -> (String, String) {
 
 fn unescape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    let mut units = Vec::new();
+    let mut utf16_units = Vec::new();
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
         let plain = match c {
             '\\' => match chars.next() {
                 Some('u') => {
                     let digits: String = chars.by_ref().take(4).collect();
-                    units.push(u16::from_str_radix(&digits, 16).unwrap_or(0xfffd));
+                    utf16_units.push(u16::from_str_radix(&digits, 16).unwrap_or(0xfffd));
                     continue;
                 }
                 Some('t') => '\t',
@@ -45,10 +45,10 @@ fn unescape(text: &str) -> String {
             },
             other => other,
         };
-        out.push_str(&String::from_utf16_lossy(&std::mem::take(&mut units)));
+        out.push_str(&String::from_utf16_lossy(&std::mem::take(&mut utf16_units)));
         out.push(plain);
     }
-    out.push_str(&String::from_utf16_lossy(&units));
+    out.push_str(&String::from_utf16_lossy(&utf16_units));
     out
 }
 
@@ -74,12 +74,12 @@ pub(crate) fn java_date(now: Timestamp) -> String {
     const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
     const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let seconds = now.0.div_euclid(1000);
-    let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
+    let (days, second_of_day) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
     // Count days from 0000-03-01, so that a leap day is the last day of its year. Then split them into 400-year eras.
     let shifted = days + 719_468;
-    let (era, day) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-    let year_of_era = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day_of_year = day - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
+    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let month = (5 * day_of_year + 2) / 153;
     let day_of_month = day_of_year - (153 * month + 2) / 5 + 1;
     let (month, carry) = if month < 10 { (month + 2, 0) } else { (month - 10, 1) };
@@ -90,9 +90,9 @@ pub(crate) fn java_date(now: Timestamp) -> String {
         "{} {} {day_of_month:02} {:02}:{:02}:{:02} UTC {:04}",
         name(&DAYS, days.rem_euclid(7)),
         name(&MONTHS, month),
-        second / 3600,
-        second / 60 % 60,
-        second % 60,
+        second_of_day / 3600,
+        second_of_day / 60 % 60,
+        second_of_day % 60,
         year_of_era + era * 400 + carry,
     );
     out

@@ -1,6 +1,6 @@
 //! Checks a log directory without changing it, for `ottla log verify`.
 //!
-//! [`LogDirCheck::open`] checks the files of the directory itself, and lists its logs. [`LogDirCheck::check`] checks
+//! [`LogDirCheck::open`] checks the directory's top-level files, and lists its logs. [`LogDirCheck::check`] checks
 //! one of those logs.
 
 mod log;

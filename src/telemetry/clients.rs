@@ -1,5 +1,5 @@
 //! Client telemetry (KIP-714, `ClientMetricsManager`): clients push their metrics to a broker, which reports them
-//! alongside the broker metrics. Apache Kafka collects client metrics only if a metrics reporter plug-in is installed.
+//! alongside the broker metrics. Unlike in Apache Kafka, this needs no metrics reporter plug-in.
 //!
 //! 1. [`ClientTelemetry::set_subscriptions`] sets which metrics clients push, and how often.
 //! 2. [`ClientTelemetry::subscription`] responds to GetTelemetrySubscriptions, [`ClientTelemetry::push`] to PushTelemetry.
@@ -91,7 +91,7 @@ type ClientValue<'a> = (Uuid, &'a Client, &'a Series, f64);
 pub struct ClientSubscription {
     /// The id of this subscription, which the client repeats with each push.
     pub id: i32,
-    /// The prefixes of the metrics; a single `*` for all.
+    /// The name prefixes of the metrics to push; a single `*` means all metrics.
     pub metrics: BTreeSet<String>,
     /// The time between two pushes, in milliseconds.
     pub interval_ms: i32,
@@ -140,10 +140,10 @@ impl ClientTelemetry {
         let client = state.client(id, info, now);
         let last = client.last_get.max(client.last_push);
         let is_due = last.is_none_or(|last| now.ms_since(last) >= client.subscription.interval_ms.into());
-        let retries = [ErrorCode::UnknownSubscriptionId, ErrorCode::UnsupportedCompressionType];
+        let retriable_errors = [ErrorCode::UnknownSubscriptionId, ErrorCode::UnsupportedCompressionType];
         if is_due {
             client.last_get = Some(now);
-        } else if !retries.contains(&client.last_error) {
+        } else if !retriable_errors.contains(&client.last_error) {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
         client.last_error = ErrorCode::None;
@@ -239,8 +239,8 @@ impl State {
     /// Returns the client with this id. Adds it if it is new.
     fn client(&mut self, id: Uuid, mut info: ClientInfo, now: Timestamp) -> &mut Client {
         if !self.clients.contains_key(&id) && self.clients.len() >= MAX_CLIENTS {
-            let silent = self.clients.iter().min_by_key(|(_, client)| client.last_seen).map(|(id, _)| *id);
-            silent.map(|id| self.clients.remove(&id));
+            let least_recent = self.clients.iter().min_by_key(|(_, client)| client.last_seen).map(|(id, _)| *id);
+            least_recent.map(|id| self.clients.remove(&id));
         }
         let subscriptions = &self.subscriptions;
         let client = self.clients.entry(id).or_insert_with(|| {
@@ -269,7 +269,7 @@ impl Client {
         }
     }
 
-    /// Checks a push (`ClientMetricsManager.validatePushRequest`).
+    /// Validates a push, and updates `last_push` if the push is due (`ClientMetricsManager.validatePushRequest`).
     fn check(&mut self, push: Push<'_>, now: Timestamp) -> Result<(), ErrorCode> {
         if self.is_terminating {
             return Err(ErrorCode::InvalidRequest);
@@ -300,8 +300,8 @@ impl Client {
             }
             *room -= 1;
         }
-        let present = self.series.entry(series).or_default();
-        *present = if is_increment { *present + value } else { value };
+        let stored = self.series.entry(series).or_default();
+        *stored = if is_increment { *stored + value } else { value };
     }
 
     fn has_expired(&self, now: Timestamp) -> bool {

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// A total since the node started. It replaces Kafka's `Meter`: Prometheus derives the rates.
+/// A total since the node started. Unlike Kafka's `Meter`, it keeps no rates: Prometheus derives them.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::Counter;
 
-/// The reported quantiles, with their labels in Apache Kafka's exporters.
+/// The reported quantiles, each with the label that metrics exporters for Apache Kafka give it.
 pub const QUANTILES: [(&str, f64); 6] =
     [("0.50", 0.5), ("0.75", 0.75), ("0.95", 0.95), ("0.98", 0.98), ("0.99", 0.99), ("0.999", 0.999)];
 
@@ -23,7 +23,7 @@ pub struct Histogram {
     sum_us: Counter,
     /// The buckets of the current and the previous window.
     recent: [Box<[AtomicU32; BUCKETS]>; 2],
-    /// The index of the current window in `recent`.
+    /// The index of the current window in `recent`: false for 0, true for 1.
     current: AtomicBool,
 }
 
@@ -67,11 +67,11 @@ impl Histogram {
         let total: u64 = counts.iter().sum();
         let quantile = |quantile: f64| {
             // Compute the rank of the quantile, counting from 1, and find the bucket that holds that rank.
-            let wanted = ((total as f64 * quantile).ceil() as u64).max(1);
+            let rank = ((total as f64 * quantile).ceil() as u64).max(1);
             let mut seen = 0;
             let at = counts.iter().position(|count| {
                 seen += count;
-                seen >= wanted
+                seen >= rank
             });
             at.map_or(0.0, |at| upper_bound_us(at) as f64 / 1_000.0)
         };

@@ -127,25 +127,25 @@ macro_rules! metrics {
 metrics! {
     Counter MESSAGES_IN "kafka.server:type=BrokerTopicMetrics,name=MessagesInPerSec" "Records from clients.";
     Counter BYTES_IN "kafka.server:type=BrokerTopicMetrics,name=BytesInPerSec" "Bytes of records from clients.";
-    Counter BYTES_OUT "kafka.server:type=BrokerTopicMetrics,name=BytesOutPerSec" "Bytes of records to clients.";
+    Counter BYTES_OUT "kafka.server:type=BrokerTopicMetrics,name=BytesOutPerSec" "Bytes of records sent to clients.";
     Counter PRODUCE_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=TotalProduceRequestsPerSec"
-        "Client appends, one for each partition of a request.";
+        "Produce requests, counted once per partition.";
     Counter FAILED_PRODUCE_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedProduceRequestsPerSec"
-        "Client appends that failed.";
+        "Produce requests that failed with an unexpected error, counted once per failed partition.";
     Counter FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=TotalFetchRequestsPerSec"
-        "Reads by clients and followers, one for each partition of a request.";
+        "Fetch requests from clients and followers, counted once per partition.";
     Counter FAILED_FETCH_REQUESTS "kafka.server:type=BrokerTopicMetrics,name=FailedFetchRequestsPerSec"
-        "Failed reads by clients and followers.";
+        "Fetch requests that failed with an unexpected error, counted once per failed partition.";
     Counter REPLICATION_BYTES_IN "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesInPerSec"
         "Bytes of records from other brokers.";
     Counter REPLICATION_BYTES_OUT "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesOutPerSec"
-        "Bytes of records to other brokers.";
+        "Bytes of records sent to other brokers.";
 
     Gauge PARTITION_COUNT "kafka.server:type=ReplicaManager,name=PartitionCount"
         "Partitions with a replica on this broker.";
     Gauge LEADER_COUNT "kafka.server:type=ReplicaManager,name=LeaderCount" "Partitions that this broker leads.";
     Gauge UNDER_REPLICATED_PARTITIONS "kafka.server:type=ReplicaManager,name=UnderReplicatedPartitions"
-        "Partitions led by this broker with replicas that are not in sync.";
+        "Partitions led by this broker that have out-of-sync replicas.";
     Gauge UNDER_MIN_ISR_PARTITION_COUNT "kafka.server:type=ReplicaManager,name=UnderMinIsrPartitionCount"
         "Partitions led by this broker with fewer in-sync replicas than min.insync.replicas: acks=all is rejected.";
     Gauge AT_MIN_ISR_PARTITION_COUNT "kafka.server:type=ReplicaManager,name=AtMinIsrPartitionCount"
@@ -195,7 +195,7 @@ metrics! {
         "Unclean leader elections: the new leader may be missing committed records.";
 
     Gauge RAFT_CURRENT_STATE "kafka.server:type=raft-metrics[current-state]"
-        "1 for the current role of this node in the quorum: leader, follower or observer.";
+        "Always 1. The label gives the current role of this node in the quorum: leader, follower or observer.";
     Gauge RAFT_CURRENT_LEADER "kafka.server:type=raft-metrics[current-leader]" "Id of the active controller, or -1.";
     Gauge RAFT_CURRENT_VOTE "kafka.server:type=raft-metrics[current-vote]"
         "Id of the controller that this node voted for or follows in the current epoch; -1 if there is none.";
@@ -249,7 +249,7 @@ metrics! {
     Gauge GROUPS "kafka.coordinator.group:type=GroupMetadataManager,name=NumGroups"
         "Groups that this broker coordinates.";
     Gauge BROKERS "kafka_brokers" "Registered brokers that are not fenced.";
-    Gauge BROKER_INFO "kafka_broker_info" "This broker, with its address.";
+    Gauge BROKER_INFO "kafka_broker_info" "Always 1. The labels give the id and address of this broker.";
     Gauge TOPIC_PARTITIONS "kafka_topic_partitions" "Partitions of the topic. Reported by the leader of partition 0.";
     Gauge TOPIC_CURRENT_OFFSET "kafka_topic_partition_current_offset"
         "High watermark of the partition. Reported by the leader, like all kafka_topic_partition_* metrics.";
@@ -275,7 +275,7 @@ metrics! {
     Gauge PROCESS_OPEN_FDS "process_open_fds" "Open file descriptors.";
     Gauge PROCESS_MAX_FDS "process_max_fds" "Limit for open file descriptors.";
     Gauge PROCESS_START_TIME "process_start_time_seconds" "Start of the process, in seconds since 1970.";
-    Gauge BUILD_INFO "ottla_build_info" "The version of this node.";
+    Gauge BUILD_INFO "ottla_build_info" "Always 1. The label gives the version of this node.";
     Gauge DIRECTORY_CAPACITY "ottla_log_directory_capacity_bytes" "Size of the file system of a log directory, in bytes.";
     Gauge DIRECTORY_AVAILABLE "ottla_log_directory_available_bytes"
         "Free space in the file system of a log directory, in bytes.";

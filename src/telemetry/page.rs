@@ -22,7 +22,7 @@ pub struct Family<'a> {
     has_header: bool,
 }
 
-/// The labels of a value.
+/// Labels, as name-value pairs.
 type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl Page {

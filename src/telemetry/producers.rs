@@ -48,7 +48,9 @@ pub struct TopicProducer {
     first: Timestamp,
     /// The time of its last write.
     pub last: Timestamp,
+    /// The amount written in the current window.
     present: Produced,
+    /// The amount written in the previous window.
     before: Produced,
 }
 
@@ -97,8 +99,8 @@ impl State {
         let known = self.producers.iter().position(|producer| producer.is(client));
         let at = known.unwrap_or_else(|| {
             if self.producers.len() >= MAX_PRODUCERS {
-                let silent = self.producers.iter().enumerate().min_by_key(|(_, producer)| producer.last);
-                silent.map(|(at, _)| at).map(|at| self.producers.swap_remove(at));
+                let least_recent = self.producers.iter().enumerate().min_by_key(|(_, producer)| producer.last);
+                least_recent.map(|(at, _)| at).map(|at| self.producers.swap_remove(at));
             }
             self.producers.push(TopicProducer::new(client, now));
             self.producers.len() - 1

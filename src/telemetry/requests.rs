@@ -7,7 +7,7 @@ use crate::{Histogram, Summary};
 /// The request latency of one API, broken down into consecutive stages.
 #[derive(Debug, Default)]
 pub struct RequestTimes {
-    /// Time from the arrival of the last byte until handling starts, spent waiting for memory or earlier requests.
+    /// Time from receiving the whole request until handling starts, spent waiting for memory or earlier requests.
     pub request_queue: Histogram,
     /// Time spent in the handler.
     pub local: Histogram,
@@ -46,13 +46,13 @@ impl RequestMetrics {
         Some(self.0.get(slot)?.get_or_init(Arc::default).clone())
     }
 
-    /// Returns the summaries of each used slot, in the field order of [`RequestTimes`]. If `forgets` is true, also
+    /// Returns the summaries of each used slot, in the field order of [`RequestTimes`]. If `new_window` is true, also
     /// starts a new quantile window: see [`Histogram::forget`].
-    pub fn collect(&self, forgets: bool) -> Vec<(usize, [Summary; 6])> {
+    pub fn collect(&self, new_window: bool) -> Vec<(usize, [Summary; 6])> {
         let used = self.0.iter().enumerate().filter_map(|(slot, times)| Some((slot, times.get()?)));
         let summary = |histogram: &Histogram| {
             let summary = histogram.summary();
-            if forgets {
+            if new_window {
                 histogram.forget();
             }
             summary

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{Kind, Naming, metrics};
 
-/// The metrics in Strimzi's dashboards and alerts, except for those of Java and of Kubernetes.
+/// The metrics in Strimzi's dashboards and alerts, except for JVM and Kubernetes metrics.
 const STRIMZI: &[&str] = &[
     "kafka_broker_info",
     "kafka_cluster_partition_atminisr",
@@ -67,7 +67,7 @@ fn strimzi_dashboards_and_alerts_use_existing_metrics() {
 }
 
 #[test]
-fn dashboard_and_alerts_use_existing_metrics() {
+fn the_bundled_dashboard_and_alerts_use_existing_metrics() {
     let mut known = BTreeSet::new();
     for metric in metrics::ALL {
         known.insert(metric.name(Naming::Strimzi));

@@ -12,9 +12,9 @@ use crate::{Counter, TopicProducers};
 pub struct TopicMetrics {
     /// Records from clients.
     pub messages_in: Counter,
-    /// Bytes of records from clients.
+    /// Record bytes received from clients.
     pub bytes_in: Counter,
-    /// Bytes of records to clients.
+    /// Record bytes sent to clients.
     pub bytes_out: Counter,
     /// Appends by clients, one for each partition of a request.
     pub produce_requests: Counter,
@@ -32,9 +32,9 @@ pub struct TopicMetrics {
 #[derive(Debug, Default)]
 pub struct BrokerTopicMetrics {
     topics: Mutex<Topics>,
-    /// Bytes of records from other brokers.
+    /// Record bytes received from other brokers.
     pub replication_bytes_in: Counter,
-    /// Bytes of records to other brokers.
+    /// Record bytes sent to other brokers.
     pub replication_bytes_out: Counter,
 }
 
@@ -86,8 +86,8 @@ impl BrokerTopicMetrics {
         if let Some(metrics) = topics.present.get(topic) {
             return metrics.clone();
         }
-        // Remove unused topics here as well as in `collect`, because the metrics may never be scraped. This visits all
-        // topics, so do it only when the topic count is a power of two.
+        // Remove unused topics here as well as in `collect`, because the metrics may never be scraped. Removal scans
+        // all topics, so amortize its cost by running it only when the topic count is a power of two.
         if topics.present.len().is_power_of_two() {
             topics.remove_unused();
         }

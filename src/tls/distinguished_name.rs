@@ -86,12 +86,12 @@ fn text(attribute: &AttributeTypeAndValue) -> Option<String> {
 
 /// Escapes special characters, and leading and trailing spaces.
 fn escape(text: &str) -> String {
-    let inner = text.trim_matches(|c: char| c == ' ' || c == '\r');
-    let start = text.find(inner).unwrap_or(0);
+    let trimmed = text.trim_matches(|c: char| c == ' ' || c == '\r');
+    let start = text.find(trimmed).unwrap_or(0);
     let mut escaped = String::with_capacity(text.len());
     for (at, c) in text.char_indices() {
-        let is_outside = at < start || at >= start + inner.len();
-        if is_outside || ",=+<>#;\"\\".contains(c) {
+        let is_leading_or_trailing = at < start || at >= start + trimmed.len();
+        if is_leading_or_trailing || ",=+<>#;\"\\".contains(c) {
             escaped.push('\\');
         }
         escaped.push(c);

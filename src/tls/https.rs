@@ -25,7 +25,7 @@ pub fn fetch(url: &str) -> Result<String, String> {
     response.body_mut().with_config().limit(MAX_BYTES).read_to_string().map_err(|error| error.to_string())
 }
 
-/// Sends a form with POST, and returns the response. This blocks for up to ten seconds.
+/// Sends a form with POST, and returns the response body. This blocks for up to ten seconds.
 ///
 /// # Errors
 /// The server cannot be reached, or responds with an error or with more than 1 MiB.

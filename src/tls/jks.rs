@@ -81,7 +81,7 @@ fn take(rest: &mut &[u8], len: usize) -> Option<Vec<u8>> {
     Some(taken.to_vec())
 }
 
-/// Returns the bytes of a password as Java hashes them.
+/// Encodes a password as UTF-16BE, as JKS does before hashing it.
 fn java_chars(password: &str) -> Vec<u8> {
     password.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }

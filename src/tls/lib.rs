@@ -3,7 +3,7 @@
 //! 1. [`ServerTls::new`] loads the key store and trust store of a listener; [`ClientTls::new`] loads them for
 //!    connections to other nodes. Key stores may be PEM, PKCS#12 or JKS.
 //! 2. [`ServerTls::accept`] and [`ClientTls::connect`] reload changed certificates, perform the handshake, and return
-//!    the two halves of the encrypted stream.
+//!    the read and write halves of the encrypted stream.
 //! 3. [`distinguished_name`] returns the subject of a client's certificate.
 //!
 //! [`https`] fetches documents from web servers.

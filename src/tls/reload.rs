@@ -52,10 +52,10 @@ struct Version<T> {
 
 impl<T: Send + Sync + 'static> Reloading<T> {
     pub(crate) fn new(config: &SharedConfig, listener: &str, read: Read<T>) -> Result<Arc<Self>, TlsError> {
-        let now = config.load_full();
-        let settings = Settings { config: &now, listener };
+        let initial = config.load_full();
+        let settings = Settings { config: &initial, listener };
         let files = stamps(&settings);
-        let version = Version { files, loaded: read(&settings)?, config: now.clone(), needs_retry: false };
+        let version = Version { files, loaded: read(&settings)?, config: initial.clone(), needs_retry: false };
         Ok(Arc::new(Self {
             config: config.clone(),
             listener: listener.to_owned(),
@@ -69,8 +69,8 @@ impl<T: Send + Sync + 'static> Reloading<T> {
     /// and the previous one stays in effect.
     pub(crate) async fn current(self: &Arc<Self>) -> Arc<T> {
         let now = host::clock::uptime().0;
-        let is_altered = !Arc::ptr_eq(&self.current.load().config, &self.config.load());
-        if is_altered || now >= self.next_check.load(Relaxed) {
+        let has_config_changed = !Arc::ptr_eq(&self.current.load().config, &self.config.load());
+        if has_config_changed || now >= self.next_check.load(Relaxed) {
             self.next_check.store(now + CHECK_INTERVAL_MS, Relaxed);
             let this = self.clone();
             // Reload on the blocking pool, so that other handshakes can continue meanwhile.
@@ -108,9 +108,9 @@ impl<T: Send + Sync + 'static> Reloading<T> {
             return;
         }
         let listener = &self.listener;
-        let read = self.read_compatible(&settings, &before.loaded);
-        let needs_retry = matches!(read, Err(TlsError::File { .. }));
-        let loaded = match read {
+        let result = self.read_compatible(&settings, &before.loaded);
+        let needs_retry = matches!(result, Err(TlsError::File { .. }));
+        let loaded = match result {
             Ok(loaded) => {
                 if loaded.certificate != before.loaded.certificate {
                     tracing::info!(listener, "the certificate was reloaded");
@@ -140,11 +140,13 @@ fn is_compatible<T>(settings: &Settings<'_>, before: &Loaded<T>, after: &Loaded<
     let (old, new) = (distinguished_name(before), distinguished_name(after));
     if old != new && !is_allowed("ssl.allow.dn.changes") {
         let (old, new) = (old.unwrap_or_default(), new.unwrap_or_default());
-        return Err(format!("the subject of the certificate is {new} instead of {old} (ssl.allow.dn.changes)"));
+        return Err(format!("the subject of the certificate is {new} instead of {old} (ssl.allow.dn.changes=false)"));
     }
     let (old, new) = (subject_alternative_names(before), subject_alternative_names(after));
     if !old.is_subset(&new) && !is_allowed("ssl.allow.san.changes") {
-        return Err("the certificate lacks alternative names of the previous one (ssl.allow.san.changes)".to_owned());
+        return Err(
+            "the certificate lacks alternative names of the previous one (ssl.allow.san.changes=false)".to_owned()
+        );
     }
     Ok(())
 }

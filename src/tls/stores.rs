@@ -26,18 +26,18 @@ pub(crate) struct KeyEntry {
 impl KeyEntry {
     /// Creates an entry. `key` is the private key in PKCS#8 format.
     fn new(chain: Vec<CertificateDer<'static>>, key: Vec<u8>) -> Self {
-        let completed = chain.first().and_then(|certificate| with_public_key(&key, certificate));
-        Self { chain, key: PrivateKeyDer::Pkcs8(completed.unwrap_or(key).into()) }
+        let key_pair = chain.first().and_then(|certificate| with_public_key(&key, certificate));
+        Self { chain, key: PrivateKeyDer::Pkcs8(key_pair.unwrap_or(key).into()) }
     }
 
     /// Checks that the key belongs to the certificate, and returns both for use in handshakes.
     pub(crate) fn into_resolver(self, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, rustls::Error> {
-        let Some(certificate) = self.chain.first().and_then(version_1) else {
+        let Some(v1_certificate) = self.chain.first().and_then(version_1) else {
             return Ok(Arc::new(CertifiedKey::from_der(self.chain, self.key, provider)?.into()));
         };
         // rustls can present an X.509 version 1 certificate, but cannot parse it, so compare the public keys here.
         let key = provider.key_provider.load_private_key(self.key)?;
-        let expected = certificate.tbs_certificate().subject_public_key_info().to_der().ok();
+        let expected = v1_certificate.tbs_certificate().subject_public_key_info().to_der().ok();
         if key.public_key().map(|found| found.to_vec()) != expected {
             return Err(rustls::InconsistentKeys::KeyMismatch.into());
         }
@@ -204,8 +204,8 @@ fn of_store(file: &[u8], password: &str, key_password: &str) -> Result<KeyEntry,
 fn certificates_of_store(file: &[u8], password: Option<&str>) -> Result<Vec<CertificateDer<'static>>, String> {
     if file.starts_with(&jks::MAGIC) {
         let entries = jks::parse(file, password)?;
-        let of_keys = entries.keys.into_iter().filter_map(|(_, chain)| chain.into_iter().next());
-        return Ok(entries.trusted.into_iter().chain(of_keys).map(CertificateDer::from).collect());
+        let key_certificates = entries.keys.into_iter().filter_map(|(_, chain)| chain.into_iter().next());
+        return Ok(entries.trusted.into_iter().chain(key_certificates).map(CertificateDer::from).collect());
     }
     let store = KeyStore::from_pkcs12(file, password.unwrap_or_default(), Pkcs12ImportPolicy::Raw);
     let store = store.map_err(|error| error.to_string())?;

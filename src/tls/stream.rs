@@ -15,7 +15,7 @@ const MAX_WRITE: usize = 256 << 10;
 
 /// The `certificate_required` alert, as an unencrypted TLS 1.2 record.
 const CERTIFICATE_REQUIRED: [u8; 7] = [21, 3, 3, 0, 2, 2, 116];
-/// The alert `bad_certificate`.
+/// The `bad_certificate` alert, as an unencrypted TLS 1.2 record.
 const BAD_CERTIFICATE: [u8; 7] = [21, 3, 3, 0, 2, 2, 42];
 
 /// A stream whose handshake is complete.
@@ -162,7 +162,8 @@ impl ReadHalf {
         Ok(len)
     }
 
-    /// Returns true if there is no unread data and the peer is not known to have closed the connection.
+    /// Returns true if there is no unread data and the peer is not known to have closed the connection. If it returns
+    /// false, close the connection: the check may have consumed a byte.
     pub fn is_quiet(&self) -> bool {
         let mut byte = [0];
         let read = self.socket.try_read(&mut &mut byte[..]);
@@ -272,6 +273,7 @@ mod tests {
         let _blocked_write = session.sending.lock().await;
         // Queue an alert, as a rejected renegotiation does.
         session.tls.lock().send_close_notify();
+        // A spawned task would hold another reference to the session.
         let references = Arc::strong_count(session);
         // Deliver the beginning of a record, one byte at a time.
         for byte in [23, 3, 3, 1, 0, 0, 0] {

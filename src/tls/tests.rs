@@ -93,29 +93,29 @@ async fn certificates_are_required_and_verified() {
     let jks = [("ssl.truststore.location", "trust.jks"), TRUST[1]];
     let required = config(&[P12[0], P12[1], jks[0], jks[1], ("ssl.client.auth", "required")]);
     let server = ServerTls::new(&required, "TLS").unwrap();
-    let known = ClientTls::new(&config(&[P12[0], P12[1], jks[0], jks[1]]), "TLS").unwrap();
-    let (accepted, connected) = connect(&server, &known, "127.0.0.1").await;
+    let with_certificate = ClientTls::new(&config(&[P12[0], P12[1], jks[0], jks[1]]), "TLS").unwrap();
+    let (accepted, connected) = connect(&server, &with_certificate, "127.0.0.1").await;
     assert!(accepted.unwrap().certificate.is_some());
     connected.unwrap();
-    let unknown = ClientTls::new(&config(&TRUST), "TLS").unwrap();
-    assert!(connect(&server, &unknown, "localhost").await.0.is_err());
+    let without_certificate = ClientTls::new(&config(&TRUST), "TLS").unwrap();
+    assert!(connect(&server, &without_certificate, "localhost").await.0.is_err());
 
     // The client must reject an untrusted certificate, even one for the right host name.
     let other = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let (key, chain) = (other.signing_key.serialize_pem(), other.cert.pem());
     let pem = [("ssl.keystore.type", "PEM"), ("ssl.keystore.key", &key), ("ssl.keystore.certificate.chain", &chain)];
     let other = ServerTls::new(&config(&pem), "TLS").unwrap();
-    let (_, error) = connect(&other, &unknown, "localhost").await;
+    let (_, error) = connect(&other, &without_certificate, "localhost").await;
     assert!(error.unwrap_err().to_string().contains("invalid peer certificate"));
 
     let server = ServerTls::new(&config(&P12), "TLS").unwrap();
-    assert!(connect(&server, &unknown, "other.host").await.1.is_err());
+    assert!(connect(&server, &without_certificate, "other.host").await.1.is_err());
     let any_name = config(&[TRUST[0], TRUST[1], ("ssl.endpoint.identification.algorithm", "")]);
     connect(&server, &ClientTls::new(&any_name, "TLS").unwrap(), "other.host").await.1.unwrap();
 }
 
 #[tokio::test]
-async fn close_notify_ends_the_stream_while_the_connection_is_open() {
+async fn close_notify_ends_the_stream_while_the_tcp_connection_is_open() {
     let server = ServerTls::new(&config(&P12), "TLS").unwrap();
     let client = ClientTls::new(&config(&TRUST), "TLS").unwrap();
     let (server, client) = connect(&server, &client, "localhost").await;
@@ -128,7 +128,7 @@ async fn close_notify_ends_the_stream_while_the_connection_is_open() {
 }
 
 #[tokio::test]
-async fn both_directions_carry_any_number_of_bytes() {
+async fn large_transfers_arrive_intact_in_both_directions() {
     for protocol in ["TLSv1.2", "TLSv1.3"] {
         let protocol = ("ssl.enabled.protocols", protocol);
         let server = ServerTls::new(&config(&[P12[0], P12[1], protocol]), "TLS").unwrap();
@@ -187,26 +187,26 @@ async fn a_changed_certificate_is_used_without_a_restart() {
         Arc::new(ArcSwap::from_pointee(NodeConfig::from_settings(all).unwrap()))
     };
     let server = ServerTls::new(&config("keystore", &server_file), "TLS").unwrap();
-    let shown = async || {
+    let presented_certificate = async || {
         std::fs::copy(&server_file, &trusted).unwrap();
         host::task::sleep(std::time::Duration::from_millis(1_100)).await;
         let client = ClientTls::new(&config("truststore", &trusted), "TLS").unwrap();
         let (_, connected) = connect(&server, &client, "localhost").await;
         connected.map(|stream| stream.certificate.unwrap())
     };
-    assert_eq!(shown().await.unwrap(), old);
+    assert_eq!(presented_certificate().await.unwrap(), old);
     let new = write_certificate(&server_file, "broker");
-    assert_eq!(shown().await.unwrap(), new);
+    assert_eq!(presented_certificate().await.unwrap(), new);
     // Change the subject. The server should reject the new certificate and keep the previous one. The handshake then
     // fails, because the client trusts only the new one.
     write_certificate(&server_file, "somebody else");
-    assert!(shown().await.is_err());
+    assert!(presented_certificate().await.is_err());
 }
 
 #[tokio::test]
 async fn a_node_can_present_an_x509_v1_certificate_but_rejects_one_from_a_peer() {
-    let old = config(&[("ssl.keystore.type", "PEM"), ("ssl.keystore.location", "version1.pem"), TRUST[0], TRUST[1]]);
-    let (server, client) = (ServerTls::new(&old, "TLS").unwrap(), ClientTls::new(&old, "TLS").unwrap());
+    let v1 = config(&[("ssl.keystore.type", "PEM"), ("ssl.keystore.location", "version1.pem"), TRUST[0], TRUST[1]]);
+    let (server, client) = (ServerTls::new(&v1, "TLS").unwrap(), ClientTls::new(&v1, "TLS").unwrap());
     let error = connect(&server, &client, "localhost").await.1.unwrap_err().to_string();
     assert!(error.contains("X.509 version 1"), "{error}");
     let required = config(&[P12[0], P12[1], TRUST[0], TRUST[1], ("ssl.client.auth", "required")]);
@@ -217,7 +217,7 @@ async fn a_node_can_present_an_x509_v1_certificate_but_rejects_one_from_a_peer()
 
 #[tokio::test]
 async fn the_host_is_matched_against_the_common_name_if_a_certificate_has_no_dns_names() {
-    let stranger = ClientTls::new(&config(&TRUST), "TLS").unwrap();
+    let distrusting = ClientTls::new(&config(&TRUST), "TLS").unwrap();
     for (common_name, alternative_name, host, is_accepted) in [
         ("Broker.test", None, "broker.test", true),
         ("broker.test", None, "other.test", false),
@@ -241,6 +241,6 @@ async fn the_host_is_matched_against_the_common_name_if_a_certificate_has_no_dns
         ]);
         let (server, client) = (ServerTls::new(&both, "TLS").unwrap(), ClientTls::new(&both, "TLS").unwrap());
         assert_eq!(connect(&server, &client, host).await.1.is_ok(), is_accepted, "{common_name} for {host}");
-        assert!(connect(&server, &stranger, host).await.1.is_err(), "an untrusted certificate should be rejected");
+        assert!(connect(&server, &distrusting, host).await.1.is_err(), "an untrusted certificate should be rejected");
     }
 }

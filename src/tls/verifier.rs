@@ -43,7 +43,7 @@ pub(crate) fn of_clients(
     Ok(Arc::new(Verifier { trusted, checks_names: false, chains }))
 }
 
-/// Returns the verifier of other nodes' certificates.
+/// Returns the verifier for server certificates, used when connecting to other nodes.
 pub(crate) fn of_servers(
     trusted: Vec<CertificateDer<'static>>,
     checks_names: bool,

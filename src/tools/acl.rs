@@ -185,7 +185,7 @@ async fn add(cluster: &mut Cluster, args: &AddArgs, is_dry_run: bool) -> Result<
 async fn remove(cluster: &mut Cluster, args: &FilterArgs, is_dry_run: bool) -> Result<Report, ToolError> {
     let filters = args.filters(PatternType::Literal);
     if args.is_empty() {
-        return Err(ToolError::Usage("name a resource or a principal".to_owned()));
+        return Err(ToolError::Usage("specify a resource or a principal".to_owned()));
     }
     let mut changes = Changes::new(is_dry_run);
     if is_dry_run {

@@ -14,7 +14,7 @@ use crate::report::Report;
 /// The arguments of `ottla check-config`.
 #[derive(Debug, clap::Args)]
 pub struct CheckConfigArgs {
-    /// A `server.properties`.
+    /// The `server.properties` file to check.
     file: PathBuf,
 }
 

@@ -18,9 +18,10 @@ use crate::error::{self, ToolError};
 use crate::options::Options;
 use leader_cache::LeaderCache;
 
-/// Timeout for connecting, and for each response. Longer than `TIMEOUT_MS`, so that the broker times out first.
+/// Timeout for connecting, and for each response. Longer than the timeout sent in admin requests, so that the broker
+/// times out first.
 const TIMEOUT: Duration = Duration::from_secs(35);
-/// The value that [`Cluster::shorten_leader_timeout`] sets `leader_timeout` to.
+/// The `leader_timeout` after a call to [`Cluster::shorten_leader_timeout`].
 const SHORT_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout sent in admin requests, in milliseconds.
 pub const TIMEOUT_MS: i32 = 30_000;
@@ -39,7 +40,7 @@ pub struct Cluster {
     connections: BTreeMap<i32, Connection>,
     /// The cached partition leaders, updated by [`Cluster::metadata`].
     pub(crate) leaders: LeaderCache,
-    /// The retry timeout for requests to an unreachable leader or coordinator.
+    /// How long requests to an unreachable leader or coordinator are retried.
     pub(crate) leader_timeout: Duration,
     /// The leaders that stayed unreachable until `leader_timeout` expired. Later requests to them are not retried.
     pub(crate) dead_leaders: BTreeSet<i32>,
@@ -115,10 +116,10 @@ impl Cluster {
     pub async fn call_broker<R: ClientRequest>(&mut self, id: i32, request: &R) -> Result<R::Response, ToolError> {
         let mut response = None;
         if let Some(mut connection) = self.connections.remove(&id) {
-            let called = call(&mut connection, request).await;
+            let result = call(&mut connection, request).await;
             if !connection.is_broken() {
                 self.connections.insert(id, connection);
-                response = Some(called);
+                response = Some(result);
             }
         }
         match response {
@@ -143,7 +144,7 @@ impl Cluster {
         connection.inspect_err(|_| drop(self.brokers.remove(&id)))
     }
 
-    /// Sends a Metadata request, and caches the broker addresses and partition leaders in the response.
+    /// Sends a Metadata request, and caches the broker addresses and partition leaders from the response.
     ///
     /// # Errors
     /// As for [`Cluster::call`].

@@ -36,15 +36,15 @@ enum Command {
 ///
 /// # Errors
 /// The arguments are invalid, or the command fails as a whole. Per-resource failures are in the report.
-pub async fn run(mut cluster: Cluster, words: &[String]) -> Result<Report, ToolError> {
-    let command = Command::try_parse_from(words).map_err(|error| {
+pub async fn run(mut cluster: Cluster, args: &[String]) -> Result<Report, ToolError> {
+    let command = Command::try_parse_from(args).map_err(|error| {
         let message = error.to_string();
         // Drop clap's usage hints, which follow the first empty line.
         let message = message.split("\n\n").next().unwrap_or_default();
         ToolError::Usage(message.trim_start_matches("error: ").to_owned())
     })?;
-    let ended = host::task::detached(move || async move { command.run_on(&mut cluster).await }).await;
-    ended.unwrap_or_else(|_| Err(ToolError::Connection("the node is stopping".to_owned())))
+    let result = host::task::detached(move || async move { command.run_on(&mut cluster).await }).await;
+    result.unwrap_or_else(|_| Err(ToolError::Connection("the node is stopping".to_owned())))
 }
 
 impl ClusterCommand for Command {

@@ -113,8 +113,8 @@ impl ClusterCommand for Command {
             Self::Get { resources, keys, all } => get(cluster, &resources.resources(), &keys, all).await,
             Self::Set { resources, configs, file, dry_run } => {
                 let file = file.as_deref().map(options::properties).transpose()?.unwrap_or_default();
-                let all: BTreeMap<String, String> = file.into_iter().chain(configs).collect();
-                let changes: Vec<_> = all.into_iter().map(|(key, value)| (key, Some(value))).collect();
+                let merged: BTreeMap<String, String> = file.into_iter().chain(configs).collect();
+                let changes: Vec<_> = merged.into_iter().map(|(key, value)| (key, Some(value))).collect();
                 change(cluster, &resources.resources(), &changes, dry_run).await
             }
             Self::Unset { resources, keys, dry_run } => {
@@ -192,11 +192,11 @@ async fn list(cluster: &mut Cluster) -> Result<Report, ToolError> {
         resources.extend(of_kind.map(|it| Resource { kind, name: it.resource_name.to_string() }));
     }
     let described = describe_visible(cluster, &resources, None).await?;
-    let of_own = resources.iter().zip(described).map(|(resource, mut configs)| {
+    let own_configs = resources.iter().zip(described).map(|(resource, mut configs)| {
         configs.retain(|config| is_set_on(resource, config));
         configs
     });
-    let described = of_own.collect();
+    let described = own_configs.collect();
     Ok(report(&resources, described, |_| true))
 }
 
@@ -256,7 +256,7 @@ async fn change_one(
 
 /// Returns true if the value is set on the resource itself, rather than inherited.
 fn is_set_on(resource: &Resource, config: &DescribeConfigsResourceResult) -> bool {
-    let own = match resource.kind {
+    let own_source = match resource.kind {
         ResourceType::Topic => 1,
         ResourceType::Broker if resource.name.is_empty() => 3,
         ResourceType::Broker => 2,
@@ -264,7 +264,7 @@ fn is_set_on(resource: &Resource, config: &DescribeConfigsResourceResult) -> boo
         ResourceType::ClientMetrics => 7,
         ResourceType::Group => 8,
     };
-    config.config_source == own
+    config.config_source == own_source
 }
 
 /// Formats a value for display.

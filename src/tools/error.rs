@@ -106,8 +106,8 @@ pub fn check(code: i16, message: Option<&str>) -> Result<(), ToolError> {
     }
 }
 
-/// Returns true for retriable errors: a leader or coordinator is being elected or is loading, or a metadata change has
-/// not reached all brokers yet.
+/// Returns true for retriable errors: for example, a leader or coordinator is being elected or is loading, or a
+/// metadata change has not reached all brokers yet.
 pub fn is_transient(code: i16) -> bool {
     use ErrorCode as E;
     let transient = [

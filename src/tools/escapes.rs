@@ -15,7 +15,7 @@ pub fn unescape(text: &str) -> Result<Bytes, String> {
             out.push(*byte);
             continue;
         }
-        let escaped = match rest {
+        let replacement = match rest {
             [b'n', ..] => (b'\n', 1),
             [b'r', ..] => (b'\r', 1),
             [b't', ..] => (b'\t', 1),
@@ -27,8 +27,8 @@ pub fn unescape(text: &str) -> Result<Bytes, String> {
             }
             _ => return Err(format!("{text} has an unknown escape sequence")),
         };
-        out.push(escaped.0);
-        rest = rest.get(escaped.1..).unwrap_or_default();
+        out.push(replacement.0);
+        rest = rest.get(replacement.1..).unwrap_or_default();
     }
     Ok(out.into())
 }

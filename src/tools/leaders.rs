@@ -118,23 +118,23 @@ pub type Results<T> = BTreeMap<TopicPartition, Result<T, ToolError>>;
 /// one leader's partitions; `results` extracts their error codes and results from a response.
 ///
 /// # Errors
-/// A broker cannot be reached.
+/// A Metadata request fails. An unreachable leader is reported in the results of its partitions instead.
 pub async fn call_leaders<R: ClientRequest, T>(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
     request: impl Fn(BTreeMap<TopicName, Vec<i32>>) -> R,
     results: impl Fn(R::Response) -> Vec<(TopicPartition, i16, T)>,
 ) -> Result<Results<T>, ToolError> {
-    let mut missing: BTreeSet<TopicPartition> = partitions.into_iter().collect();
-    let mut done = Vec::with_capacity(missing.len());
+    let mut pending: BTreeSet<TopicPartition> = partitions.into_iter().collect();
+    let mut done = Vec::with_capacity(pending.len());
     let (now, deadline) = (monotonic(), deadline());
     let leader_deadline = now.plus(cluster.leader_timeout);
-    if !missing.iter().all(|partition| cluster.leaders.is_fresh(partition, now)) {
-        refresh_leaders(cluster, &missing).await?;
+    if !pending.iter().all(|partition| cluster.leaders.is_fresh(partition, now)) {
+        refresh_leaders(cluster, &pending).await?;
     }
-    while !missing.is_empty() {
+    while !pending.is_empty() {
         let mut by_leader = BTreeMap::<i32, Vec<TopicPartition>>::new();
-        for partition in std::mem::take(&mut missing) {
+        for partition in std::mem::take(&mut pending) {
             match cluster.leaders.leader(&partition) {
                 Some(leader) if leader >= 0 => by_leader.entry(leader).or_default().push(partition),
                 leader => {
@@ -149,7 +149,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
                 Ok(response) => response,
                 // The leader is unreachable. Retry its partitions, because a new leader may be elected soon.
                 Err(ToolError::Connection(_)) if !was_dead && monotonic() < leader_deadline => {
-                    missing.extend(partitions);
+                    pending.extend(partitions);
                     continue;
                 }
                 Err(error) => {
@@ -166,7 +166,7 @@ pub async fn call_leaders<R: ClientRequest, T>(
             for partition in partitions {
                 match found.remove(&partition) {
                     Some((code, _)) if error::is_transient(code) && monotonic() < deadline => {
-                        missing.insert(partition);
+                        pending.insert(partition);
                     }
                     Some((code, result)) => done.push((partition, error::check(code, None).map(|()| result))),
                     None => {
@@ -176,9 +176,9 @@ pub async fn call_leaders<R: ClientRequest, T>(
                 }
             }
         }
-        if !missing.is_empty() {
+        if !pending.is_empty() {
             host::task::sleep(RETRY_INTERVAL).await;
-            refresh_leaders(cluster, &missing).await?;
+            refresh_leaders(cluster, &pending).await?;
         }
     }
     Ok(done.into_iter().collect())
@@ -195,7 +195,7 @@ async fn refresh_leaders(cluster: &mut Cluster, partitions: &BTreeSet<TopicParti
 /// Unix epoch; -1 if there is none. The timestamp may also be [`EARLIEST`] or [`LATEST`].
 ///
 /// # Errors
-/// A broker cannot be reached.
+/// A Metadata request fails. An unreachable leader is reported in the results of its partitions instead.
 pub async fn list_offsets(
     cluster: &mut Cluster,
     timestamps: &BTreeMap<TopicPartition, i64>,

@@ -60,7 +60,7 @@ pub enum Tool {
     Consume(Single<consume::ConsumeArgs>),
     /// Prints a shell completion script for commands, options, topic names and group names.
     Completion(completion::CompletionArgs),
-    /// Lists and describes transactions, and ends those that hang.
+    /// Lists and describes transactions, and aborts hanging ones.
     Txn(WithOptions<txn::Command>),
     /// Checks the health of a cluster, and manages its quorum, features and registered brokers.
     Cluster(WithOptions<cluster_tool::Command>),

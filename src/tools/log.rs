@@ -26,7 +26,7 @@ enum Command {
     /// Checks a log directory, or the directory of one partition, without changing it. The exit code is 1 if there are
     /// problems.
     Verify {
-        /// The directory.
+        /// The log directory or partition directory to check.
         directory: PathBuf,
     },
 }

@@ -1,4 +1,4 @@
-//! The options that all commands have.
+//! The common command line options, and the traits that run commands.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 use crate::error::ToolError;
 use crate::report::Report;
 
-/// The options that all commands have.
+/// The options of all commands that connect to a cluster.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     /// Addresses of brokers; the first reachable one is used.
@@ -35,7 +35,7 @@ pub trait Run {
     async fn run(self, options: &Options) -> Result<Report, ToolError>;
 }
 
-/// A command that needs only a connection to a cluster. Callers such as the console can supply the connection.
+/// A command that needs only a connection to a cluster. Callers such as the web console can supply the connection.
 #[allow(async_fn_in_trait, reason = "the trait is internal, so its futures need no declared `Send` bound")]
 pub trait ClusterCommand {
     /// Runs the command and returns its output.

@@ -67,7 +67,7 @@ impl Selection {
         Ok(partitions)
     }
 
-    /// Returns the selected partitions without their reassignments.
+    /// Like `read`, but does not fetch the ongoing reassignments.
     async fn read_metadata(&self, cluster: &mut Cluster) -> Result<Vec<PartitionState>, ToolError> {
         if self.topic.len() > 1 && !self.partition.is_empty() {
             return Err(ToolError::Usage("--partition needs exactly one --topic".to_owned()));

@@ -1,8 +1,8 @@
 //! `ottla produce` (`ConsoleProducer`).
 //!
 //! [`LineReader`] parses lines into records, the [`Accumulator`] batches them by partition, and the [`Sender`] keeps
-//! one request in flight to each leader. A batch is sent as soon as its leader is idle, so a single line goes out
-//! immediately and bulk input forms large batches.
+//! one request in flight to each leader. A batch is sent as soon as no request to its leader is in flight, so a single
+//! line goes out immediately and bulk input forms large batches.
 
 mod accumulator;
 mod lines;

@@ -1,5 +1,5 @@
-//! Queries of the command-line tools, for the console and other programs that display the results themselves. Connect
-//! with [`Cluster::open`] or [`Cluster::connect`].
+//! The cluster queries behind the command-line tools, exported for the web console and other programs that display the
+//! results themselves. Connect with [`Cluster::open`] or [`Cluster::connect`].
 
 pub use crate::acl::{ListedAcl, acls};
 pub use crate::broker::{ListedBroker, brokers};

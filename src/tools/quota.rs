@@ -88,8 +88,9 @@ impl ClusterCommand for Command {
             Self::List { entity } => list(cluster, &entity).await,
             Self::Set { entity, quotas, dry_run } => {
                 let quota = |(key, value): (String, String)| {
-                    let number =
-                        value.parse().map_err(|_| ToolError::Usage(format!("{key}={value} is not a number")))?;
+                    let number = value
+                        .parse()
+                        .map_err(|_| ToolError::Usage(format!("the value of {key} is not a number: {value}")))?;
                     Ok(OpData::default().with_key(string(&key)).with_value(number))
                 };
                 let quotas = quotas.into_iter().map(quota).collect::<Result<_, ToolError>>()?;
@@ -176,7 +177,7 @@ async fn alter(
     entity: &EntityArgs,
     quotas: Vec<OpData>,
     is_dry_run: bool,
-    done: &str,
+    past_tense_verb: &str,
 ) -> Result<Report, ToolError> {
     let parts = entity.parts();
     if parts.is_empty() {
@@ -192,7 +193,7 @@ async fn alter(
     for entry in response.entries {
         changes.add(describe(parts.iter().copied()), error::check(entry.error_code, entry.error_message.as_deref()));
     }
-    Ok(changes.report(done))
+    Ok(changes.report(past_tense_verb))
 }
 
 /// Formats a quota entity for display.

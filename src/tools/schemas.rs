@@ -95,7 +95,7 @@ const COMMANDS: &[(&str, Generate)] = &[
 ];
 
 #[test]
-fn the_documented_schemas_are_those_of_the_commands() {
+fn the_documented_schemas_are_up_to_date() {
     let mut generator = SchemaSettings::draft2020_12().for_serialize().into_generator();
     let document = Document {
         draft: "https://json-schema.org/draft/2020-12/schema",

@@ -1,4 +1,4 @@
-//! A mock broker, for failures that are hard to bring about in a real cluster.
+//! A mock broker, and tests of failures that are hard to bring about in a real cluster.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -138,6 +138,7 @@ async fn the_health_check_does_not_wait_for_a_dead_leader() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_leader_is_waited_for_only_once() {
     let mut cluster = mock(&[2], with_dead_broker).await;
+    // The first query gives up at once and marks the leader as dead, so the second must not wait 60 seconds for it.
     for leader_timeout in [Duration::ZERO, Duration::from_secs(60)] {
         cluster.leader_timeout = leader_timeout;
         let topic = host::task::timeout(Duration::from_secs(10), queries::topic(&mut cluster, "orders", 0..1)).await;

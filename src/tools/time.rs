@@ -2,8 +2,8 @@
 
 use chrono::{DateTime, SecondsFormat};
 
-/// Parses a time as Kafka's tools do: `2026-01-31T12:00:00.000`, in UTC unless an offset follows. The time of day is
-/// optional. Returns milliseconds since the Unix epoch.
+/// Parses a time as Kafka's tools do: `2026-01-31T12:00:00.000`, in UTC unless a time zone offset follows. The time of
+/// day is optional. Returns milliseconds since the Unix epoch.
 ///
 /// # Errors
 /// The format is invalid.
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_in_utc_unless_they_have_an_offset() {
+    fn times_are_in_utc_unless_they_have_a_time_zone_offset() {
         let noon = 1_769_860_800_000;
         assert_eq!(parse_datetime("2026-01-31T12:00:00.000"), Ok(noon));
         assert_eq!(parse_datetime("2026-01-31T12:00:00Z"), Ok(noon));

@@ -43,7 +43,7 @@ pub enum Command {
     Renew {
         /// The HMAC of the token.
         hmac: String,
-        /// The time until the token expires, in milliseconds; -1 uses the broker's default.
+        /// The token's new expiry time, in milliseconds from now; -1 uses the broker's default.
         #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
         renew_time_period: i64,
     },
@@ -51,7 +51,7 @@ pub enum Command {
     Expire {
         /// The HMAC of the token.
         hmac: String,
-        /// The time until the token expires, in milliseconds; -1 deletes it at once.
+        /// The token's new expiry time, in milliseconds from now; -1 deletes it at once.
         #[arg(long, value_name = "MS", default_value_t = -1, allow_negative_numbers = true)]
         expiry_time_period: i64,
     },

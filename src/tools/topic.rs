@@ -54,7 +54,7 @@ pub struct CreateArgs {
     /// The number of replicas of each partition; -1 uses the cluster default.
     #[arg(long, short, default_value_t = -1, allow_negative_numbers = true)]
     replication_factor: i16,
-    /// A configuration of the topics; may be repeated.
+    /// A topic configuration to set; may be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = options::key_value)]
     config: Vec<(String, String)>,
     /// Only checks whether the topics could be created.

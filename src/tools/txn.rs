@@ -26,7 +26,7 @@ pub enum Command {
     Hanging(hanging::HangingArgs),
     /// Aborts a hanging transaction on one partition.
     Abort(abort::AbortArgs),
-    /// Aborts the transaction of a transactional id, and fences its producer.
+    /// Aborts the open transaction of a transactional id, and fences its producer.
     Terminate(abort::TerminateArgs),
 }
 

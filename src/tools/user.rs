@@ -86,6 +86,7 @@ struct ListedUser {
     name: String,
     mechanism: &'static str,
     iterations: i32,
+    /// The mechanism's numeric id.
     #[serde(skip)]
     id: i8,
 }
@@ -155,7 +156,7 @@ async fn delete(
 async fn alter(
     cluster: &mut Cluster,
     requests: Vec<AlterUserScramCredentialsRequest>,
-    done: &str,
+    success_label: &str,
 ) -> Result<Report, ToolError> {
     let mut results = BTreeMap::<String, Result<(), ToolError>>::new();
     for request in requests {
@@ -170,5 +171,5 @@ async fn alter(
     for (user, result) in results {
         changes.add(user, result);
     }
-    Ok(changes.report(done))
+    Ok(changes.report(success_label))
 }

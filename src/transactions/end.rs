@@ -8,7 +8,7 @@ use crate::{
     Decision, EndTxn, Request, Response, State, Token, Transaction, TransactionState, TransactionVersion, Transactions,
 };
 
-/// The result of an EndTxn request that is valid.
+/// The effect of a valid EndTxn request.
 #[derive(Debug, PartialEq, Eq)]
 enum End {
     /// The transaction ends now.
@@ -46,14 +46,14 @@ impl Transactions {
             Ok(End::Repeated) => return Some(Ok(transaction.producer)),
             Ok(End::Now) => {}
         }
-        let next = match needs_new_id(transaction, request.version) {
+        let new_producer_id = match needs_new_id(transaction, request.version) {
             true => Some(self.take_producer_id()?),
             false => None,
         };
-        let ended = Arc::new(transaction.prepared(request.commit, request.version, next, out.wall));
-        let producer = ended.producer_after();
-        self.write_all_markers(&request.id, &ended, out);
-        out.write(&request.id, Some(ended));
+        let prepared_txn = Arc::new(transaction.prepared(request.commit, request.version, new_producer_id, out.wall));
+        let producer = prepared_txn.producer_after();
+        self.write_all_markers(&request.id, &prepared_txn, out);
+        out.write(&request.id, Some(prepared_txn));
         Some(Ok(producer))
     }
 }
@@ -66,14 +66,14 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
 /// Validates a request under transaction version 2, which bumps the epoch with each transaction. A client that retries
 /// after a lost response sends the previous epoch.
 ///
-/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. This check precedes the producer id
-/// check. After epoch exhaustion, the client may already be aborting its next transaction with the new producer id,
-/// which becomes valid only once the markers are written.
+/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. This is checked before the producer id,
+/// because a client whose epochs were exhausted may already be aborting its next transaction with its new id. That id
+/// becomes valid only after the markers are written.
 ///
 /// If no transaction is open, the result is as follows ("fenced" is PRODUCER_FENCED, "invalid" is INVALID_TXN_STATE,
 /// "ends" is [`End::Now`], and "repeated" is [`End::Repeated`]):
 ///
-/// | state | abort, previous epoch | abort | commit, previous epoch | commit |
+/// | state | abort, previous epoch | abort, current epoch | commit, previous epoch | commit, current epoch |
 /// |---|---|---|---|---|
 /// | Empty | fenced | ends | fenced | invalid |
 /// | CompleteAbort | repeated | ends | invalid | invalid |
@@ -83,12 +83,12 @@ fn check(transaction: &Transaction, request: &EndTxn) -> Result<End, ErrorCode> 
     if state.is_prepared() {
         return Err(ErrorCode::ConcurrentTransactions);
     }
-    let is_next_epoch = i32::from(current.epoch.0) == i32::from(sent.epoch.0) + 1;
-    let is_next_id = transaction.previous_producer_id == sent.id && sent.is_exhausted() && current.epoch.0 == 0;
-    if current.id != sent.id && !is_next_id {
+    let is_previous_epoch = i32::from(current.epoch.0) == i32::from(sent.epoch.0) + 1;
+    let is_previous_id = transaction.previous_producer_id == sent.id && sent.is_exhausted() && current.epoch.0 == 0;
+    if current.id != sent.id && !is_previous_id {
         return Err(ErrorCode::InvalidProducerIdMapping);
     }
-    let is_repeated = is_next_epoch || is_next_id;
+    let is_repeated = is_previous_epoch || is_previous_id;
     if current != sent && !(is_repeated && state.outcome().is_some()) {
         return Err(ErrorCode::ProducerFenced);
     }

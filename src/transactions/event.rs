@@ -45,7 +45,7 @@ pub enum Request {
     InitProducerId(InitProducerId),
     /// AddPartitionsToTxn, or AddOffsetsToTxn, which adds a partition of the offsets topic.
     AddPartitions(Partitions),
-    /// AddPartitionsToTxn from a broker that verifies a produce request (KIP-890).
+    /// Verify-only AddPartitionsToTxn: a broker checks that the partitions are in the transaction (KIP-890).
     VerifyPartitions(Partitions),
     /// EndTxn.
     EndTxn(EndTxn),
@@ -111,9 +111,9 @@ pub enum Response {
     InitProducerId(Result<ProducerIdAndEpoch, ErrorCode>),
     /// AddPartitionsToTxn and AddOffsetsToTxn: one error code for all partitions.
     AddPartitions(ErrorCode),
-    /// A broker's AddPartitionsToTxn: an error code for each partition.
+    /// Verify-only AddPartitionsToTxn: an error code for each partition.
     VerifyPartitions(BTreeMap<TopicPartition, ErrorCode>),
-    /// EndTxn: the producer id and epoch for the next transaction, sent only under transaction version 2.
+    /// EndTxn: the producer id and epoch for the next transaction. Clients use them only under transaction version 2.
     EndTxn(Result<ProducerIdAndEpoch, ErrorCode>),
     /// DescribeTransactions: the latest transaction; `None` if the transactional id is unknown.
     Describe(Option<Arc<Transaction>>),

@@ -74,9 +74,9 @@ impl Transactions {
     /// needed but none is available.
     pub(crate) fn fence(&mut self, id: &TransactionalId, transaction: &Arc<Transaction>, out: &mut Decision) -> bool {
         let version = self.settings.version;
-        let next = if crate::end::needs_new_id(transaction, version) {
+        let new_producer_id = if crate::end::needs_new_id(transaction, version) {
             match self.take_producer_id() {
-                Some(next) => Some(next),
+                Some(producer_id) => Some(producer_id),
                 None => {
                     self.allocate_producer_ids(out);
                     return false;
@@ -85,7 +85,7 @@ impl Transactions {
         } else {
             None
         };
-        let aborted = Arc::new(transaction.fenced(version, next, out.wall));
+        let aborted = Arc::new(transaction.fenced(version, new_producer_id, out.wall));
         self.write_all_markers(id, &aborted, out);
         out.write(id, Some(aborted));
         true
@@ -99,8 +99,8 @@ fn check(transaction: &Transaction, expected: Option<ProducerIdAndEpoch>) -> Res
     let Some(expected) = expected else {
         return Ok(if producer.is_exhausted() { Init::NewProducerId } else { Init::NextEpoch });
     };
-    let is_rotated = expected.id == transaction.previous_producer_id && expected.is_exhausted();
-    if expected.id != producer.id && !is_rotated {
+    let is_previous_id = expected.id == transaction.previous_producer_id && expected.is_exhausted();
+    if expected.id != producer.id && !is_previous_id {
         return Err(ErrorCode::ProducerFenced);
     }
     if transaction.state == TransactionState::Ongoing {

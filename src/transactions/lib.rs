@@ -8,7 +8,7 @@
 //! 2. Send each [`Request`] as [`Event::Request`] with a [`Token`]. The response comes as [`Effect::Response`] with the
 //!    same token, at once or after later events.
 //! 3. Carry out [`Effect::WriteMarkers`]: write the markers with WriteTxnMarkers, one attempt for each partition, and
-//!    send the results back as [`Event::MarkersWritten`], even if the attempt failed: nothing is retried until then.
+//!    send the results back as [`Event::MarkersWritten`], even if the attempt failed: retries wait for this event.
 //! 4. Carry out [`Effect::AllocateProducerIds`], and send the ids back as [`Event::ProducerIds`].
 //! 5. After each event, ask [`Transactions::next_deadline`] when the next [`Event::Tick`] is due.
 //! 6. Send [`Event::Expire`] periodically.
@@ -52,7 +52,7 @@ pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 /// A `transactional.id`.
 pub type TransactionalId = Arc<str>;
 
-/// The retry backoff after the log has rejected an append or producer ids have run out, in milliseconds.
+/// The retry backoff in milliseconds, used after a rejected append and when producer ids have run out.
 const RETRY_MS: i64 = 500;
 
 /// Configuration of a coordinator. The defaults are Kafka's.
@@ -134,7 +134,7 @@ impl Transactions {
 pub(crate) struct Decision {
     pub(crate) records: Vec<Record>,
     pub(crate) effects: Vec<Effect>,
-    /// The current time, for in-memory deadlines.
+    /// The steady clock, for in-memory deadlines.
     pub(crate) now: Timestamp,
     /// The wall clock, for timestamps in records.
     pub(crate) wall: Timestamp,

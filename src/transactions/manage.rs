@@ -7,9 +7,9 @@ impl Transactions {
     pub(crate) fn expire(&mut self, state: &State, out: &mut Decision) {
         // The wall clock can jump, but `out.now` advances steadily. Use the earlier of the two, so that a forward jump
         // cannot expire an id early.
-        let latest = out.wall.min(out.now).plus_ms(-self.settings.id_expiration_ms);
+        let cutoff = out.wall.min(out.now).plus_ms(-self.settings.id_expiration_ms);
         for (id, transaction) in state.iter() {
-            if !transaction.state.is_open() && transaction.last_update <= latest {
+            if !transaction.state.is_open() && transaction.last_update <= cutoff {
                 out.write(id, None);
             }
         }

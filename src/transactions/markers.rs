@@ -24,9 +24,9 @@ impl Markers {
 
 impl Transactions {
     /// Writes markers to all partitions of a transaction that has just been prepared to commit or abort.
-    pub(crate) fn write_all_markers(&mut self, id: &TransactionalId, ended: &Arc<Transaction>, out: &mut Decision) {
+    pub(crate) fn write_all_markers(&mut self, id: &TransactionalId, prepared: &Arc<Transaction>, out: &mut Decision) {
         self.markers.remove(id);
-        self.write_markers(id, ended, out);
+        self.write_markers(id, prepared, out);
     }
 
     /// Writes the missing markers of a prepared transaction.
@@ -51,7 +51,7 @@ impl Transactions {
             return; // Ignore the stale result of an earlier attempt.
         };
         let missing = self.markers.missing.entry(id.clone()).or_insert_with(|| transaction.partitions.clone());
-        missing.retain(|at| !results.get(at).is_some_and(|error| is_final(*error)));
+        missing.retain(|partition| !results.get(partition).is_some_and(|error| is_final(*error)));
         if !missing.is_empty() {
             return self.timers.set(&id, out.now.plus_ms(BACKOFF_MS));
         }

@@ -37,13 +37,13 @@ impl Transactions {
 /// Returns an error code for each partition: NONE if it belongs to the ongoing transaction.
 pub(crate) fn verify(state: &State, request: Partitions) -> BTreeMap<TopicPartition, ErrorCode> {
     let transaction = find(state, &request);
-    let verify = |at: TopicPartition| {
+    let verify = |partition: TopicPartition| {
         let error = match transaction {
-            Ok(transaction) if transaction.partitions.contains(&at) => ErrorCode::None,
+            Ok(transaction) if transaction.partitions.contains(&partition) => ErrorCode::None,
             Ok(_) => ErrorCode::TransactionAbortable,
             Err(error) => error,
         };
-        (at, error)
+        (partition, error)
     };
     request.partitions.into_iter().map(verify).collect()
 }

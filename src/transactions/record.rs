@@ -78,7 +78,7 @@ impl Record {
         out.clear();
         out.put_i16(<TransactionLogKey as Message>::LAYOUT.key);
         TransactionLogKey { transactional_id: self.id.to_string(), ..Default::default() }.encode_body(out, 0)?;
-        let end = out.len();
+        let key_len = out.len();
         if let Some(transaction) = &self.transaction {
             let version = i16::from(self.is_flexible);
             out.put_i16(version);
@@ -93,7 +93,7 @@ impl Record {
             }
             value.encode_body(out, version)?;
         }
-        let (key, value) = out.split_at(end);
+        let (key, value) = out.split_at(key_len);
         Ok((key, self.transaction.is_some().then_some(value)))
     }
 
@@ -143,8 +143,8 @@ impl Record {
 impl From<&Transaction> for TransactionLogValue {
     fn from(transaction: &Transaction) -> Self {
         let mut topics: BTreeMap<&TopicName, Vec<PartitionIndex>> = BTreeMap::new();
-        for at in &transaction.partitions {
-            topics.entry(&at.topic).or_default().push(at.partition);
+        for topic_partition in &transaction.partitions {
+            topics.entry(&topic_partition.topic).or_default().push(topic_partition.partition);
         }
         let topics = topics.into_iter().map(|(topic, partition_ids)| PartitionsSchema {
             topic: topic.clone(),

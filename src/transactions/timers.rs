@@ -15,7 +15,7 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Sets the timer of a transactional id, or resets it.
+    /// Sets the timer of a transactional id, replacing any previous deadline.
     pub(crate) fn set(&mut self, id: &TransactionalId, at: Timestamp) {
         self.cancel(id);
         self.by_id.insert(id.clone(), at);
@@ -52,7 +52,8 @@ impl Transactions {
         if transaction.timeout_ms == i32::MAX {
             return self.timers.cancel(id);
         }
-        let end = transaction.start.plus_ms(transaction.timeout_ms.into());
-        self.timers.set(id, out.now.plus_ms(end.ms_since(out.wall).max(0)));
+        let wall_deadline = transaction.start.plus_ms(transaction.timeout_ms.into());
+        // Convert the deadline from the wall clock to the steady clock, which the timers use.
+        self.timers.set(id, out.now.plus_ms(wall_deadline.ms_since(out.wall).max(0)));
     }
 }

@@ -70,7 +70,7 @@ impl TransactionState {
         self == Self::Ongoing || self.is_prepared()
     }
 
-    /// Returns true if the transaction is committed, false if it is aborted; `None` if it is neither yet.
+    /// Returns `Some(true)` if the transaction is committed, `Some(false)` if it is aborted, and otherwise `None`.
     pub(crate) fn outcome(self) -> Option<bool> {
         match self {
             Self::Empty | Self::Ongoing => None,
@@ -147,21 +147,21 @@ impl Transaction {
         }
     }
 
-    /// InitProducerId: returns the state with the next epoch. If `rotated` holds a new producer id, uses that id with
-    /// epoch 0 instead. `expected` is true if the client sent its current epoch. That epoch is then saved in
-    /// `last_epoch`, so that a retry can be recognized.
+    /// InitProducerId: returns the state with the next epoch. If `new_id` is set, uses that producer id with epoch 0
+    /// instead. If the client sent its current epoch, that epoch is saved in `last_epoch`, so that a retry can be
+    /// recognized.
     pub(crate) fn initialized(
         &self,
-        rotated: Option<ProducerId>,
-        expected: bool,
+        new_id: Option<ProducerId>,
+        client_sent_epoch: bool,
         timeout_ms: i32,
         now: Timestamp,
     ) -> Self {
-        let producer = match rotated {
+        let producer = match new_id {
             Some(id) => ProducerIdAndEpoch { id, epoch: ProducerEpoch(0) },
             None => self.producer.next_epoch(),
         };
-        let last_epoch = if expected { self.producer.epoch } else { ProducerEpoch::NONE };
+        let last_epoch = if client_sent_epoch { self.producer.epoch } else { ProducerEpoch::NONE };
         Self { producer, last_epoch, ..self.emptied(timeout_ms, now) }
     }
 
@@ -199,13 +199,13 @@ impl Transaction {
         }
     }
 
-    /// EndTxn: returns the `PrepareCommit` or `PrepareAbort` state. `next` is a new producer id if the epochs are
+    /// EndTxn: returns the `PrepareCommit` or `PrepareAbort` state. `next_id` is a new producer id if the epochs are
     /// exhausted.
     pub(crate) fn prepared(
         &self,
         commit: bool,
         version: TransactionVersion,
-        next: Option<ProducerId>,
+        next_id: Option<ProducerId>,
         now: Timestamp,
     ) -> Self {
         let (producer, last_epoch) = match version {
@@ -217,7 +217,7 @@ impl Transaction {
             producer,
             last_epoch,
             previous_producer_id: self.producer.id,
-            next_producer_id: next.unwrap_or(ProducerId::NONE),
+            next_producer_id: next_id.unwrap_or(ProducerId::NONE),
             state: if commit { TransactionState::PrepareCommit } else { TransactionState::PrepareAbort },
             start,
             last_update: now,
@@ -227,9 +227,9 @@ impl Transaction {
     }
 
     /// Returns the `PrepareAbort` state with a bumped epoch, which fences the producer.
-    pub(crate) fn fenced(&self, version: TransactionVersion, next: Option<ProducerId>, now: Timestamp) -> Self {
+    pub(crate) fn fenced(&self, version: TransactionVersion, next_id: Option<ProducerId>, now: Timestamp) -> Self {
         match version {
-            TransactionVersion::V2 => self.prepared(false, version, next, now),
+            TransactionVersion::V2 => self.prepared(false, version, next_id, now),
             _ => {
                 let fenced =
                     Self { producer: self.producer.next_epoch(), last_epoch: ProducerEpoch::NONE, ..self.clone() };

@@ -104,7 +104,7 @@ pub trait Pages: Send + Sync + 'static {
     }
 }
 
-/// A page.
+/// The status and content of an HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
     /// The status. [`StatusCode::UNAUTHORIZED`] asks the client for a user and a password.
@@ -187,12 +187,12 @@ pub async fn serve(listener: Arc<Listener>, pages: Arc<dyn Pages>) {
                 if open.strong_count() >= MAX_CONNECTIONS_PER_ADDRESS {
                     continue;
                 }
-                let counted = open.upgrade().unwrap_or_default();
-                *open = Arc::downgrade(&counted);
+                let address_slot = open.upgrade().unwrap_or_default();
+                *open = Arc::downgrade(&address_slot);
                 let served = serve_connection(stream, pages.clone());
                 connections.spawn(async move {
                     let _ = host::task::timeout(CONNECTION_TIMEOUT, served).await;
-                    drop((slot, counted));
+                    drop((slot, address_slot));
                 });
             }
             Err(error) => {
@@ -226,10 +226,10 @@ async fn respond(
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return Ok(response);
     }
-    let mut requested = Request::new(&request);
-    let page = match if is_form { requested.read_form(request).await } else { Ok(()) } {
-        Ok(()) => pages.page(requested).await,
-        Err(status) => Some(Page::text(status, "the form is not accepted: send it from a page of this server")),
+    let mut page_request = Request::new(&request);
+    let page = match if is_form { page_request.read_form(request).await } else { Ok(()) } {
+        Ok(()) => pages.page(page_request).await,
+        Err(status) => Some(Page::text(status, "the form is not from this site, is too large, or arrived too slowly")),
     };
     let page = page.unwrap_or_else(|| Page::text(StatusCode::NOT_FOUND, "there is no such page"));
     let is_compressed = accepts_gzip && page.body.len() >= COMPRESSED_BYTES;

@@ -33,7 +33,7 @@ async fn request(listener: &Listener, request: &str) -> (String, Vec<u8>) {
     exchange(listener, &format!("{request}\r\nConnection: close\r\n\r\n")).await
 }
 
-/// Sends text and returns the head and the body of the response.
+/// Sends `text` unchanged as the whole request, and returns the head and the body of the response.
 async fn exchange(listener: &Listener, text: &str) -> (String, Vec<u8>) {
     let stream = Stream::connect(listener.local_addr().unwrap(), SocketOptions::default()).await.unwrap();
     let mut stream = std::pin::pin!(stream.into_io());

@@ -1,9 +1,9 @@
 //! Encodes the requests that this node sends as a client, and decodes their responses.
 //!
-//! [`encode_request`] returns a frame to send, and [`decode_response`] decodes the response. The version is
-//! [`ClientRequest::version`], or the one that [`PeerVersions::choose`] returns for a peer that may be older. Requests
-//! that are forwarded to the active controller (KIP-590) keep the client's version: [`encode_forwarded_request`],
-//! [`decode_forwarded_response`].
+//! [`encode_request`] returns a frame to send, and [`decode_response`] decodes the response. The caller passes the API
+//! version, normally [`ClientRequest::version`]. If the peer may run an older release, use [`PeerVersions::choose`]
+//! instead. Requests that are forwarded to the active controller (KIP-590) keep the client's version: see
+//! [`encode_forwarded_request`] and [`decode_forwarded_response`].
 
 mod peer_versions;
 
@@ -20,7 +20,7 @@ pub use peer_versions::{NoCommonVersion, PeerVersions};
 
 /// A request that this node can send. Its default version is the newest that all Apache Kafka 4.x releases support.
 pub trait ClientRequest: Request {
-    /// The version that is sent to a peer whose versions are not known.
+    /// The default version.
     const VERSION: i16;
     /// The layout of the response, which is checked before the response is decoded.
     const RESPONSE_SHAPE: &'static Shape;
@@ -164,16 +164,16 @@ pub fn encode_request<R: Request>(
     correlation_id: i32,
     client_id: &str,
 ) -> Result<Bytes, String> {
-    let text = |error: anyhow::Error| error.to_string();
+    let error_text = |error: anyhow::Error| error.to_string();
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
         .with_request_api_version(version)
         .with_correlation_id(correlation_id)
         .with_client_id(Some(StrBytes::from_string(client_id.to_owned())));
-    let mut frame = BytesMut::with_capacity(message.compute_size(version).map_err(text)? + 64);
+    let mut frame = BytesMut::with_capacity(message.compute_size(version).map_err(error_text)? + 64);
     frame.put_i32(0);
-    header.encode(&mut frame, R::header_version(version)).map_err(text)?;
-    message.encode(&mut frame, version).map_err(text)?;
+    header.encode(&mut frame, R::header_version(version)).map_err(error_text)?;
+    message.encode(&mut frame, version).map_err(error_text)?;
     let length = i32::try_from(frame.len() - 4).map_err(|error| error.to_string())?;
     frame[..4].copy_from_slice(&length.to_be_bytes());
     Ok(frame.freeze())
@@ -184,16 +184,16 @@ pub fn encode_request<R: Request>(
 /// # Errors
 /// The request sets a field that does not exist in this API version.
 pub fn encode_forwarded_request<R: Request>(context: &Context, message: &R) -> Result<Bytes, String> {
-    let text = |error: anyhow::Error| error.to_string();
+    let error_text = |error: anyhow::Error| error.to_string();
     let (key, version) = (context.key(), context.version());
     let header = RequestHeader::default()
         .with_request_api_key(key as i16)
         .with_request_api_version(version)
         .with_correlation_id(context.correlation_id())
         .with_client_id(Some(StrBytes::from_string(context.client_id().to_owned())));
-    let mut bytes = BytesMut::with_capacity(message.compute_size(version).map_err(text)? + 64);
-    header.encode(&mut bytes, key.request_header_version(version)).map_err(text)?;
-    message.encode(&mut bytes, version).map_err(text)?;
+    let mut bytes = BytesMut::with_capacity(message.compute_size(version).map_err(error_text)? + 64);
+    header.encode(&mut bytes, key.request_header_version(version)).map_err(error_text)?;
+    message.encode(&mut bytes, version).map_err(error_text)?;
     Ok(bytes.freeze())
 }
 
@@ -218,17 +218,17 @@ pub fn decode_response<R: ClientRequest>(
     version: i16,
     correlation_id: i32,
 ) -> Result<R::Response, InvalidResponse> {
-    let content = |error: anyhow::Error| InvalidResponse::Content(error.to_string());
+    let content_error = |error: anyhow::Error| InvalidResponse::Content(error.to_string());
     if frame.remaining() < 4 {
         return Err(Malformed::Truncated.into());
     }
     let header_version = R::Response::header_version(version);
-    let header = ResponseHeader::decode(&mut frame, header_version).map_err(content)?;
+    let header = ResponseHeader::decode(&mut frame, header_version).map_err(content_error)?;
     if header.correlation_id != correlation_id {
         return Err(InvalidResponse::Correlation { expected: correlation_id, found: header.correlation_id });
     }
     guard::check_response(R::RESPONSE_SHAPE, version, &frame)?;
-    R::Response::decode(&mut frame, version).map_err(content)
+    R::Response::decode(&mut frame, version).map_err(content_error)
 }
 
 #[cfg(test)]
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_response_has_records_and_the_current_leader() {
+    fn a_fetch_snapshot_response_is_decoded_unless_truncated() {
         use kafka_protocol::messages::fetch_snapshot_response::{LeaderIdAndEpoch, NodeEndpoint, PartitionSnapshot};
         use kafka_protocol::messages::fetch_snapshot_response::{SnapshotId, TopicSnapshot};
         use kafka_protocol::messages::{BrokerId, FetchSnapshotRequest, FetchSnapshotResponse};

@@ -160,6 +160,7 @@ impl From<&OffsetFetchRequest> for FetchById {
     }
 }
 
+/// Implements the codec's traits for `$request`, using `$codec` up to v9 and `$newest` for v10.
 macro_rules! newer {
     ($request:ident($codec:ident) as $newest:ident, key $key:literal, from $min:literal, response $response:ident) => {
         impl Request for $request {

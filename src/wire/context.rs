@@ -139,7 +139,7 @@ impl Context {
         self.version() >= 1
     }
 
-    /// UpdateFeatures: returns whether the response has a result per feature (v0 and v1), not just a top-level error.
+    /// UpdateFeatures: returns whether the response has a result per feature (v0 and v1 only).
     pub fn has_feature_results(&self) -> bool {
         self.key() == ApiKey::UpdateFeatures && self.version() <= 1
     }
@@ -258,14 +258,15 @@ impl Context {
         self.version() >= 3
     }
 
-    /// ListOffsets: returns whether this special (negative) timestamp exists in the request's version.
+    /// ListOffsets: returns whether the request's version supports this timestamp. Only the special (negative)
+    /// timestamps depend on the version.
     pub fn knows_special_time(&self, timestamp: i64) -> bool {
         let since = match timestamp {
             0.. | -2..=-1 => 0,
-            -3 => 7,
-            -4 => 8,
-            -5 => 9,
-            -6 => 11,
+            -3 => 7,  // MAX_TIMESTAMP
+            -4 => 8,  // EARLIEST_LOCAL
+            -5 => 9,  // LATEST_TIERED
+            -6 => 11, // EARLIEST_PENDING_UPLOAD
             _ => return false,
         };
         self.version() >= since
@@ -332,7 +333,7 @@ impl Context {
         self.version() >= 7
     }
 
-    /// JoinGroup: returns whether the response has the flag `skip_assignment` for the group's leader (v9, KIP-814).
+    /// JoinGroup: returns whether the response can tell the group's leader to skip the assignment (v9, KIP-814).
     pub fn can_skip_assignment(&self) -> bool {
         self.version() >= 9
     }

@@ -193,13 +193,13 @@ impl<S: Slice> Writer<S> {
             let count = u32::from(partition.diverging.is_some()) + u32::from(partition.current_leader.is_some());
             varint(&mut self.bytes, count);
             if let Some((epoch, end)) = partition.diverging {
-                self.bytes.put_slice(&[0, 13]);
+                self.bytes.put_slice(&[0, 13]); // Tag 0 (DivergingEpoch), 13 bytes long.
                 self.bytes.put_i32(epoch.0);
                 self.bytes.put_i64(end.0);
                 self.bytes.put_u8(0);
             }
             if let Some((leader, epoch)) = partition.current_leader {
-                self.bytes.put_slice(&[1, 9]);
+                self.bytes.put_slice(&[1, 9]); // Tag 1 (CurrentLeader), 9 bytes long.
                 self.bytes.put_i32(leader.0);
                 self.bytes.put_i32(epoch.0);
                 self.bytes.put_u8(0);
@@ -260,6 +260,7 @@ fn varint(out: &mut BytesMut, mut value: u32) {
     out.put_u8(value as u8);
 }
 
+/// Writes a compact string.
 fn text(out: &mut BytesMut, text: &str) {
     varint(out, text.len() as u32 + 1);
     out.put_slice(text.as_bytes());

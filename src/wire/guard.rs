@@ -39,8 +39,9 @@ pub const MAX_ENTRIES: usize = 250_000;
 /// prefix could express a greater length.
 pub(crate) const MAX_STRING: usize = i16::MAX as usize;
 
-/// Maximum total size of a request's strings, counting repeated use. A handler may copy or compare a topic name once
-/// per partition, so each string counts once per entry nested under it. Valid topic names alone never reach this limit.
+/// Maximum total size of a request's strings, where each string's size is multiplied by the number of entries in the
+/// structure that contains it. For example, a topic name counts once per partition, because a handler may copy or
+/// compare it that often. Valid topic names alone never reach this limit.
 const MAX_REPEATED_BYTES: usize = 64 << 20;
 
 /// The layout of a message.
@@ -172,7 +173,7 @@ struct Walk<'a> {
     version: i16,
     flexible: bool,
     entries: usize,
-    /// The size of the strings so far, each counted once per entry nested under it; see [`MAX_REPEATED_BYTES`].
+    /// The running total that is checked against [`MAX_REPEATED_BYTES`].
     repeated_bytes: usize,
     /// True if [`MAX_ENTRIES`] and [`MAX_STRING`] apply.
     is_request: bool,
@@ -307,8 +308,8 @@ mod tests {
     use crate::request_shapes;
 
     #[test]
-    fn announced_lengths_are_checked_against_the_frame() {
-        // Metadata v1: an array of 2^31-1 topics, announced in four bytes.
+    fn declared_lengths_are_checked_against_the_frame() {
+        // Metadata v1: an array of 2^31-1 topics, declared in four bytes.
         assert_eq!(check(&request_shapes::Metadata, 1, &[0x7f, 0xff, 0xff, 0xff]), Err(Malformed::Truncated));
         assert_eq!(check(&request_shapes::Metadata, 1, &[0xff, 0xff, 0xff, 0xfe]), Err(Malformed::Length));
         // Metadata v9: the array length is a varint, here of five bytes.
@@ -327,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tagged_field_must_have_its_announced_size() {
+    fn a_tagged_field_must_fit_in_the_frame() {
         // DescribeCluster v2: three one-byte fields, then one unknown tagged field of two bytes.
         assert_eq!(check(&request_shapes::DescribeCluster, 2, &[0, 1, 0, 1, 99, 2, 7, 7]), Ok(1));
         assert_eq!(check(&request_shapes::DescribeCluster, 2, &[0, 1, 0, 1, 99, 3, 7, 7]), Err(Malformed::Truncated));
@@ -336,9 +337,10 @@ mod tests {
     #[test]
     fn a_request_with_a_long_topic_name_and_many_partitions_is_rejected() {
         // ElectLeaders v0: one topic with its partitions, then a timeout.
-        let elect = |name: u16, partitions: u32| {
-            let (text, numbers) = (vec![b'x'; name.into()], vec![0; 4 * partitions as usize + 4]);
-            let body = [&[0, 0, 0, 1][..], &name.to_be_bytes(), &text, &partitions.to_be_bytes(), &numbers].concat();
+        let elect = |name_len: u16, partitions: u32| {
+            let (text, numbers) = (vec![b'x'; name_len.into()], vec![0; 4 * partitions as usize + 4]);
+            let body =
+                [&[0, 0, 0, 1][..], &name_len.to_be_bytes(), &text, &partitions.to_be_bytes(), &numbers].concat();
             check(&request_shapes::ElectLeaders, 0, &body)
         };
         assert_eq!(elect(249, 249_999), Ok(MAX_ENTRIES));

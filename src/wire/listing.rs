@@ -30,11 +30,11 @@ impl Listing {
     pub fn new<T: HeaderVersion>(context: &Context, count: usize) -> Result<Self, String> {
         let (version, is_flexible) = (context.version(), context.shape().flexible <= context.version());
         let mut head = BytesMut::with_capacity(32);
-        head.put_i32(0);
+        head.put_i32(0); // The length prefix, which `finish` fills in.
         let header = ResponseHeader::default().with_correlation_id(context.correlation_id());
         header.encode(&mut head, T::header_version(version)).map_err(|error| error.to_string())?;
         if context.key() != ApiKey::DescribeGroups || version > 0 {
-            head.put_i32(0);
+            head.put_i32(0); // The throttle time.
         }
         let count = u32::try_from(count).map_err(|error| error.to_string())?;
         if is_flexible {
@@ -80,7 +80,7 @@ impl Listing {
     /// The response is longer than a frame can be.
     pub fn finish<S>(mut self) -> Result<Vec<Chunk<S>>, String> {
         if self.is_flexible {
-            self.last.put_u8(0);
+            self.last.put_u8(0); // No tagged fields.
         }
         let length = self.head.len() - 4 + self.len + usize::from(self.is_flexible);
         let length = i32::try_from(length).map_err(|error| error.to_string())?;

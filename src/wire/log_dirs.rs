@@ -1,5 +1,5 @@
 //! DescribeLogDirs v1 to v5. The codec crate (`kafka_protocol`) does not yet support v5, which reports cordoned
-//! directories (KIP-1066).
+//! directories (KIP-1066). A v5 response can be encoded here, but not decoded.
 
 use anyhow::{Result, bail};
 
@@ -13,7 +13,7 @@ const NEWEST_IN_CODEC: i16 = 4;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeLogDirs(pub DescribeLogDirsRequest);
 
-/// The codec crate's response, plus flags for the directories that are cordoned (accept no new partitions).
+/// The codec crate's response, plus a cordoned flag per directory. A cordoned directory accepts no new partitions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Response {
     /// The response without the cordoned flags.

@@ -1,7 +1,7 @@
-//! The layouts of all supported requests: the positions of their strings, arrays and tagged fields.
+//! The layouts of all supported requests, taken from Kafka 4.3's message schemas.
 //!
-//! Taken from Kafka 4.3's message schemas. [`super::guard`] uses them to validate length fields before the codec
-//! decodes a request. Each row is a field: name, versions, tag, type.
+//! [`super::guard`] uses them to validate length fields before a request is decoded. Each row is a field: name,
+//! versions, tag, type. Booleans and floats appear as integers of the same size. `flexible 32767+` means never.
 
 use super::guard::shapes;
 

@@ -46,7 +46,7 @@ pub use crate::schema;
 #[doc(hidden)]
 pub use bytes::{Bytes, BytesMut};
 
-/// A message or record, encoded differently in each of its versions.
+/// A message or record whose encoding depends on the version.
 pub trait Message: Value + Default {
     /// Its fields, as in Kafka's JSON schemas.
     const LAYOUT: Layout;

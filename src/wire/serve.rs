@@ -40,8 +40,8 @@ pub trait ApiRequestHandler: Send + Sync {
     type Slice: Slice;
 
     /// Runs `work`, which decodes and handles a request and encodes the response. `entries` counts the request's array
-    /// elements and tagged fields. The node may delay a request with many entries, because each one is only a few bytes
-    /// on the wire, but costs CPU time and hundreds of bytes of memory.
+    /// elements and tagged fields. The node may delay a request with many entries, because each entry is only a few
+    /// bytes on the wire, but costs CPU time and hundreds of bytes of memory.
     fn run(
         &self,
         api: ApiKey,
@@ -77,12 +77,12 @@ pub trait Handle<R: Request>: ApiRequestHandler {
 
 /// The response of a handler.
 pub enum HandlerResponse<T, S> {
-    /// The response.
+    /// A response that is ready now.
     Now(T),
     /// A future that produces the response; later requests are handled meanwhile, and their responses wait for this
     /// one.
     Later(Pin<Box<dyn Future<Output = HandlerResponse<T, S>> + Send>>),
-    /// A response that is encoded already.
+    /// A response that is already encoded, including its length prefix and header.
     Chunks(Vec<Chunk<S>>),
     /// A response with a throttle time set by the handler. If a quota requires a longer time, that one applies.
     Throttled(Box<HandlerResponse<T, S>>, Duration),
@@ -148,7 +148,7 @@ pub enum InvalidRequest {
 /// Decodes `body`, passes it to the handler, and encodes the response. `newest_layout` is the newest API version that
 /// `kafka_protocol` supports; later versions have the same layout.
 pub async fn serve<R, B>(
-    broker: &B,
+    node: &B,
     context: Context,
     newest_layout: i16,
     body: Bytes,
@@ -160,13 +160,13 @@ where
     B: Handle<R>,
 {
     let layout = context.version().min(newest_layout);
-    let (api, is_unknown) = (context.key(), context.is_unknown_api_versions());
+    let (api, is_unknown_version) = (context.key(), context.is_unknown_api_versions());
     let size = context.header_size() + body.len();
     // Validate the length fields, except in an unsupported version of ApiVersions, whose layout is unknown.
-    let entries = if is_unknown { 0 } else { guard::check(context.shape(), context.version(), &body)? };
-    let is_urgent = broker.is_urgent(&context, entries);
+    let entries = if is_unknown_version { 0 } else { guard::check(context.shape(), context.version(), &body)? };
+    let is_urgent = node.is_urgent(&context, entries);
     let work = async move {
-        let request = if is_unknown {
+        let request = if is_unknown_version {
             // Ignore the body and decode an empty ApiVersions v0 request.
             R::decode(&mut Bytes::new(), 0)
         } else {
@@ -177,11 +177,11 @@ where
         };
         drop(body);
         let request = request.map_err(|error| InvalidRequest::Content(error.to_string()))?;
-        let throttle_time = broker.throttle_time(&context, size);
-        let response = broker.handle(&context, request).await;
+        let throttle_time = node.throttle_time(&context, size);
+        let response = node.handle(&context, request).await;
         Ok(encode_throttled(response, context.correlation_id(), layout, throttle_time, set_throttle_time))
     };
-    broker.run(api, if is_urgent { 0 } else { entries }, work).await
+    node.run(api, if is_urgent { 0 } else { entries }, work).await
 }
 
 pub(crate) fn encode_response<T, S>(
@@ -212,8 +212,8 @@ where
 
 /// Returns a complete response frame: length, header, body.
 fn frame<T: Encodable + HeaderVersion>(response: &T, correlation_id: i32, version: i16) -> Result<Bytes, String> {
-    let body = response.compute_size(version).map_err(|error| error.to_string())?;
-    let mut frame = BytesMut::with_capacity(body + 16);
+    let body_size = response.compute_size(version).map_err(|error| error.to_string())?;
+    let mut frame = BytesMut::with_capacity(body_size + 16);
     frame.put_i32(0);
     let header = ResponseHeader::default().with_correlation_id(correlation_id);
     header.encode(&mut frame, T::header_version(version)).map_err(|error| error.to_string())?;

@@ -29,11 +29,11 @@ pub struct Session {
     pub is_token_authenticated: bool,
     /// True if a broker forwarded the request; `protocol` then describes the broker's connection, not the client's.
     pub is_forwarded: bool,
-    /// True once a request has failed with NOT_CONTROLLER. Only read for forwarded requests, where it makes the whole
-    /// Envelope fail with that error. Each forwarded request has its own session.
+    /// True once a request has failed with NOT_CONTROLLER. The flag matters only for forwarded requests, where it makes
+    /// the whole Envelope fail with that error. Each forwarded request has its own session.
     pub got_not_controller: Arc<AtomicBool>,
-    /// The reason why the request could not be forwarded to the active controller. The response has this error instead
-    /// of NOT_CONTROLLER.
+    /// The reason why a request could not be forwarded to the active controller. The response has this error instead of
+    /// NOT_CONTROLLER. It is set on a copy of the session that only this request uses.
     pub forwarding_error: Option<ErrorCode>,
     /// True for requests that a node sends to itself: they are always authorized.
     pub is_own: bool,

@@ -149,7 +149,7 @@ macro_rules! apis {
     }};
     ($broker:ty { $( $api:ident($request:ty) $min:literal ..= $max:literal $(as $layout:literal)?
         $(, throttle time $set:expr)?; )* }) => {
-        /// All supported APIs, as ApiVersions reports them.
+        /// All supported APIs and their versions.
         pub const APIS: &[$crate::Api] = &[$( $crate::Api {
             key: ::kafka_protocol::messages::ApiKey::$api,
             min: $min,

@@ -9,8 +9,8 @@ pub fn java(bytes: &[u8]) -> Cow<'_, str> {
     let (mut text, mut rest) = (String::new(), bytes);
     loop {
         let error = match std::str::from_utf8(rest) {
-            Ok(all) if text.is_empty() => return all.into(),
-            Ok(all) => return (text + all).into(),
+            Ok(valid) if text.is_empty() => return valid.into(),
+            Ok(valid) => return (text + valid).into(),
             Err(error) => error,
         };
         let (good, bad) = rest.split_at(error.valid_up_to());

@@ -29,7 +29,7 @@ where
     T: Default + Encodable + HeaderVersion + Send + 'static,
     S: Slice,
 {
-    let (mut response, least) = match response {
+    let (mut response, handler_time) = match response {
         HandlerResponse::Later(later) => {
             return EncodedResponse::Later(Box::pin(async move {
                 encode_throttled(later.await, correlation_id, version, throttle_time, set)
@@ -39,7 +39,7 @@ where
         response => (response, Duration::ZERO),
     };
     let expects_response = !matches!(response, HandlerResponse::Nothing);
-    let time = throttle_time.map_or(Duration::ZERO, |time| time(expects_response)).max(least);
+    let time = throttle_time.map_or(Duration::ZERO, |callback| callback(expects_response)).max(handler_time);
     if time.is_zero() {
         return encode_response(response, correlation_id, version);
     }
@@ -204,11 +204,11 @@ mod tests {
         }
     }
 
-    /// Asserts that the throttle time is set in all but the first `$since` supported versions.
+    /// Asserts that the throttle time is set in all but the first `$skipped` supported versions.
     macro_rules! assert_since {
-        ($since:literal, $request:ty, $encodes:literal) => {
+        ($skipped:literal, $request:ty, $encodes:literal) => {
             for (i, response) in responses::<$request>($encodes).iter().enumerate() {
-                let expected = if ($since..).contains(&i) { 700 } else { 0 };
+                let expected = if ($skipped..).contains(&i) { 700 } else { 0 };
                 assert_eq!(response.throttle_time_ms, expected, "{response:?}");
             }
         };

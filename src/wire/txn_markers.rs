@@ -105,11 +105,11 @@ mod tests {
             ..Default::default()
         };
         let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
-        let (mut first, mut second) = (BytesMut::new(), BytesMut::new());
-        request.encode(&mut first, 1).unwrap();
-        request.encode(&mut second, 2).unwrap();
-        assert_eq!(first, expected);
-        assert_eq!(second.len(), first.len() + 1);
-        assert_eq!(WriteTxnMarkersRequest::decode(&mut second.freeze(), 2).unwrap(), request);
+        let (mut v1, mut v2) = (BytesMut::new(), BytesMut::new());
+        request.encode(&mut v1, 1).unwrap();
+        request.encode(&mut v2, 2).unwrap();
+        assert_eq!(v1, expected);
+        assert_eq!(v2.len(), v1.len() + 1);
+        assert_eq!(WriteTxnMarkersRequest::decode(&mut v2.freeze(), 2).unwrap(), request);
     }
 }

@@ -84,7 +84,7 @@ pub fn security() -> Vec<(&'static str, String)> {
     settings
 }
 
-/// Panics because the client cannot run this scenario. To skip it, add it to `UNSUPPORTED` in
+/// Panics because the client cannot run this scenario. To skip the scenario, add it to `UNSUPPORTED` in
 /// `compat-tests/compat/clients/table.rs`.
 fn unsupported(what: &str) -> ! {
     panic!("this client cannot {what}: list the scenario as unsupported")
@@ -162,14 +162,14 @@ fn round_trip(
     client: &mut impl Client,
     partition: i32,
     records: Vec<Record>,
-    first: i64,
+    first_offset: i64,
     codec: &str,
     idempotent: bool,
 ) {
     client.send(Some(partition), records.clone(), codec, idempotent);
-    let seen = client.read(partition, first, records.len());
+    let seen = client.read(partition, first_offset, records.len());
     assert_eq!(seen.len(), records.len());
-    for ((expected, it), offset) in records.iter().zip(seen).zip(first..) {
+    for ((expected, it), offset) in records.iter().zip(seen).zip(first_offset..) {
         assert_eq!(it.offset, offset);
         assert!(it.key == expected.key, "the key at {offset} should be the one sent, but is {:?}", it.key);
         assert!(it.value == expected.value, "the value at {offset} should be the one sent");
@@ -204,31 +204,32 @@ fn times(client: &mut impl Client) {
     assert_eq!((first.offset, first.timestamp, &first.value), (1, Some(base + 1000), &Some(text(1))));
 }
 
-fn admin(client: &mut impl Client, made: &str) {
-    client.create(made, 3, ("retention.ms", "3600000"));
-    eventually(Some(3), || client.partitions(made));
-    eventually("3600000".to_owned(), || client.config(made, "retention.ms"));
+fn admin(client: &mut impl Client, topic: &str) {
+    client.create(topic, 3, ("retention.ms", "3600000"));
+    eventually(Some(3), || client.partitions(topic));
+    eventually("3600000".to_owned(), || client.config(topic, "retention.ms"));
     wait();
-    client.alter(made, "retention.ms", "7200000");
-    eventually("7200000".to_owned(), || client.config(made, "retention.ms"));
-    client.grow(made, 5);
-    eventually(Some(5), || client.partitions(made));
+    client.alter(topic, "retention.ms", "7200000");
+    eventually("7200000".to_owned(), || client.config(topic, "retention.ms"));
+    client.grow(topic, 5);
+    eventually(Some(5), || client.partitions(topic));
     wait();
-    client.drop_topic(made);
-    eventually(None, || client.partitions(made));
+    client.drop_topic(topic);
+    eventually(None, || client.partitions(topic));
 }
 
-/// Asserts that `look` returns `expected` within 10 s. Apache Kafka's metadata may briefly lag behind a change.
-fn eventually<T: PartialEq + std::fmt::Debug>(expected: T, mut look: impl FnMut() -> T) {
+/// Asserts that `poll` returns `expected` within 10 s. Apache Kafka's metadata may briefly lag behind a change.
+fn eventually<T: PartialEq + std::fmt::Debug>(expected: T, mut poll: impl FnMut() -> T) {
     let end = Instant::now() + Duration::from_secs(10);
-    let mut seen = look();
+    let mut seen = poll();
     while seen != expected && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(50));
-        seen = look();
+        seen = poll();
     }
     assert_eq!(seen, expected);
 }
 
+/// Prints `ready`, then waits until the test harness sends a line on stdin.
 fn wait() {
     println!("ready");
     line();

@@ -82,8 +82,8 @@ impl Client for Kcat {
     }
 
     fn send(&mut self, partition: Option<i32>, records: Vec<Record>, codec: &str, idempotent: bool) {
-        for same in records.chunk_by(|a, b| is_null(a) == is_null(b)) {
-            self.produce(partition, same, codec, idempotent);
+        for chunk in records.chunk_by(|a, b| is_null(a) == is_null(b)) {
+            self.produce(partition, chunk, codec, idempotent);
         }
     }
 
@@ -95,9 +95,9 @@ impl Client for Kcat {
             let mut child =
                 self.command(&args).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("kcat should start");
             let lines = BufReader::new(child.stdout.take().expect("stdout should be piped"));
-            if let Some(mut before) = self.reader.replace(Reader { child, lines, partition, next: offset }) {
-                before.child.kill().expect("killing the previous kcat should succeed");
-                before.child.wait().expect("kcat should exit");
+            if let Some(mut previous) = self.reader.replace(Reader { child, lines, partition, next: offset }) {
+                previous.child.kill().expect("killing the previous kcat should succeed");
+                previous.child.wait().expect("kcat should exit");
             }
         }
         let reader = self.reader.as_mut().expect("a reader should have been started");
@@ -107,7 +107,7 @@ impl Client for Kcat {
     }
 
     fn ends(&mut self, partition: i32) -> (i64, i64) {
-        let at = |time: i64| {
+        let offset_at = |time: i64| {
             let output = self
                 .command(&["-Q", "-t", &format!("{}:{partition}:{time}", self.topic)])
                 .output()
@@ -119,7 +119,7 @@ impl Client for Kcat {
                 .and_then(|word| word.parse().ok())
                 .unwrap_or_else(|| panic!("cannot parse kcat's output: {text}"))
         };
-        (at(-2), at(-1))
+        (offset_at(-2), offset_at(-1))
     }
 
     fn group(&mut self, _: &str, leave: Arc<AtomicBool>) {
@@ -134,9 +134,9 @@ impl Client for Kcat {
         // SIGINT, as sent by Ctrl-C, makes kcat leave the group and exit.
         let killed = Command::new("kill").args(["-INT", &child.id().to_string()]).status().expect("kill should run");
         assert!(killed.success());
-        let end = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         while child.try_wait().expect("try_wait should succeed").is_none() {
-            assert!(Instant::now() < end, "kcat should exit after SIGINT");
+            assert!(Instant::now() < deadline, "kcat should exit after SIGINT");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -161,15 +161,15 @@ fn record(lines: &mut impl BufRead) -> Record {
         panic!("cannot parse kcat's output: {}", String::from_utf8_lossy(&line))
     };
     let number = |text: &[u8]| String::from_utf8_lossy(text).parse::<i64>().expect("the field should be a number");
-    let some = |length: &[u8], text: &[u8]| (number(length) >= 0).then(|| text.to_vec());
+    let nullable = |length: &[u8], text: &[u8]| (number(length) >= 0).then(|| text.to_vec());
     let header = |text: &[u8]| {
         let at = text.iter().position(|byte| *byte == b'=').expect("a header should be KEY=VALUE");
         (String::from_utf8_lossy(&text[..at]).into_owned(), text[at + 1..].to_vec())
     };
     let headers = headers.split(|byte| *byte == b',').filter(|text| !text.is_empty());
     Record {
-        key: some(key_length, key),
-        value: some(value_length, value),
+        key: nullable(key_length, key),
+        value: nullable(value_length, value),
         headers: headers.map(header).collect(),
         timestamp: Some(number(time)),
         offset: number(offset),

@@ -86,10 +86,10 @@ impl Client for RustRdkafka {
             record.payload = it.value.as_deref();
             record.timestamp = it.timestamp;
             if !it.headers.is_empty() {
-                let with = |all: OwnedHeaders, (key, value): &(String, Vec<u8>)| {
+                let add_header = |all: OwnedHeaders, (key, value): &(String, Vec<u8>)| {
                     all.insert(Header { key, value: Some(value) })
                 };
-                record.headers = Some(it.headers.iter().fold(OwnedHeaders::new(), with));
+                record.headers = Some(it.headers.iter().fold(OwnedHeaders::new(), add_header));
             }
             sent.push(producer.send_result(record).map_err(|(error, _)| error).expect("the queue should have room"));
         }
@@ -124,20 +124,24 @@ impl Client for RustRdkafka {
     }
 
     fn read(&mut self, partition: i32, offset: i64, count: usize) -> Vec<Record> {
-        let mut at = TopicPartitionList::new();
-        at.add_partition_offset(&self.topic, partition, Offset::Offset(offset)).expect("the offset should be valid");
-        self.consumer.assign(&at).expect("the partition should be assigned");
+        let mut offsets = TopicPartitionList::new();
+        offsets
+            .add_partition_offset(&self.topic, partition, Offset::Offset(offset))
+            .expect("the offset should be valid");
+        self.consumer.assign(&offsets).expect("the partition should be assigned");
         let mut seen = Vec::new();
-        let end = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         while seen.len() < count {
-            assert!(Instant::now() < end, "read only {} of {count} records in {TIMEOUT:?}", seen.len());
+            assert!(Instant::now() < deadline, "read only {} of {count} records in {TIMEOUT:?}", seen.len());
             // Errors are ignored: the broker may be restarting, and the client retries by itself.
             let Some(Ok(it)) = self.consumer.poll(Duration::from_secs(1)) else { continue };
             let headers = it.headers().into_iter().flat_map(Headers::iter);
             seen.push(Record {
                 key: it.key().map(<[u8]>::to_vec),
                 value: it.payload().map(<[u8]>::to_vec),
-                headers: headers.map(|it| (it.key.to_owned(), it.value.expect("should be set").to_vec())).collect(),
+                headers: headers
+                    .map(|it| (it.key.to_owned(), it.value.expect("the header should have a value").to_vec()))
+                    .collect(),
                 timestamp: it.timestamp().to_millis(),
                 offset: it.offset(),
             });

@@ -17,9 +17,9 @@ use crate::kit::{Stopwatch, jars, port};
 use crate::raw::{Connection, admin};
 
 const LINES: usize = 100_000;
-/// Lines per transaction. The last batch must be larger than the connector's 1,024-byte read buffer. The connector
-/// emits lines only after reading new data from the file, so it would never emit a last batch that was already fully
-/// buffered.
+/// Lines per batch; each batch is one transaction. The lines of the last batch must not all fit in the connector's
+/// 1,024-byte read buffer. The connector emits lines only after reading new data from the file, so it would never emit
+/// a last batch that was already fully buffered.
 const BATCH_SIZE: usize = 200;
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,10 +30,10 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     admin::create(&mut Connection::open(address)?, &topic, 1)?;
     std::fs::write(dir.join("lines"), (0..LINES).map(|n| format!("{n}\n")).collect::<String>())?;
     let port = port::free()?;
-    let text = "org.apache.kafka.connect.storage.StringConverter";
+    let converter = "org.apache.kafka.connect.storage.StringConverter";
     let config = [
         format!("bootstrap.servers={address}\ngroup.id=connect-{id}\nlisteners=http://127.0.0.1:{port}"),
-        format!("key.converter={text}\nvalue.converter={text}\nexactly.once.source.support=enabled"),
+        format!("key.converter={converter}\nvalue.converter={converter}\nexactly.once.source.support=enabled"),
         format!("config.storage.topic=connect-configs-{id}\nconfig.storage.replication.factor=1"),
         format!("offset.storage.topic=connect-offsets-{id}\noffset.storage.replication.factor=1"),
         format!("status.storage.topic=connect-status-{id}\nstatus.storage.replication.factor=1"),

@@ -1,5 +1,5 @@
-//! Kafka's TransactionalMessageCopier: a group of copiers copies a topic, aborting transactions at random. The copy
-//! must have the same records in the same order.
+//! Kafka's TransactionalMessageCopier: a group of copiers copies a topic, aborting transactions at random, while
+//! brokers are killed. The copy must have the same records in the same order.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const COPIERS: usize = 2;
 
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let dir = harness.folder(name)?;
-    let (records, limit) = if harness.options.all { (1_000_000, 1200) } else { (100_000, 180) };
+    let (records, timeout_secs) = if harness.options.all { (1_000_000, 1200) } else { (100_000, 180) };
     let mut nodes = kills::start(harness.options.against, &dir)?;
     let addresses = nodes.addresses();
     let mut connection = Connection::open(addresses.first().context("no nodes")?)?;
@@ -38,7 +38,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         };
         let copiers = (0..COPIERS).map(copier).collect::<Result<Vec<_>>>()?;
         for copier in copiers {
-            let status = copier.wait(Duration::from_secs(limit));
+            let status = copier.wait(Duration::from_secs(timeout_secs));
             ensure!(status.is_some_and(|it| it.success()), "a copier ended with {status:?}:\n{}", copier.log_tail());
         }
         Ok(())

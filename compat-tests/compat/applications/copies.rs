@@ -1,4 +1,4 @@
-//! Spring, Flink and Quix Streams applications that copy a topic and inject random failures. The copy must have
+//! Spring, Flink and Quix Streams applications that copy a topic and deliberately fail at random. The copy must have
 //! every record exactly once, in order.
 
 use std::process::Command;

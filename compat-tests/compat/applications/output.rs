@@ -19,7 +19,7 @@ pub struct OutputRecord {
     pub value: String,
 }
 
-/// Returns the committed records of a topic. Those of one partition are in order.
+/// Returns the committed records of a topic, in offset order within each partition.
 ///
 /// # Errors
 /// kcat fails.
@@ -27,12 +27,12 @@ pub fn committed(address: &str, topic: &str) -> Result<Vec<OutputRecord>> {
     let args = ["-C", "-t", topic, "-o", "beginning", "-e", "-q", "-f", "%p\t%k\t%s\n"];
     let isolation = ["-X", "isolation.level=read_committed"];
     let text = programs::kcat(address, &[&args[..], &isolation].concat(), b"")?.ok()?;
-    let read = |line: &str| -> Result<OutputRecord> {
+    let parse_line = |line: &str| -> Result<OutputRecord> {
         let mut parts = line.splitn(3, '\t');
         let mut next = || parts.next().with_context(|| format!("too few fields in kcat's output: {line:?}"));
         Ok(OutputRecord { partition: next()?.parse()?, key: next()?.to_owned(), value: next()?.to_owned() })
     };
-    text.lines().map(read).collect()
+    text.lines().map(parse_line).collect()
 }
 
 /// Writes the numbers from 0 to `count - 1` to each partition.

@@ -1,4 +1,4 @@
-//! Commands that run the test applications. Each is built once, with pinned dependencies, and then cached.
+//! Commands that run the test applications. Each application is built once, with pinned dependencies, and cached.
 
 use std::path::Path;
 use std::process::Command;
@@ -28,9 +28,9 @@ const QUIX: &[File] = &[
 /// Returns the command that runs the Kafka Streams word count.
 pub fn word_count() -> Result<Command> {
     let jars = jars::ensure()?;
-    let here = cached("application-kafka", KAFKA, |here| javac(here, &jars.classpath(), "WordCount.java"))?;
+    let dir = cached("application-kafka", KAFKA, |dir| javac(dir, &jars.classpath(), "WordCount.java"))?;
     let mut java = jars.java(256, "WARN");
-    java.arg("-cp").arg(format!("{}:{}", here.display(), jars.classpath())).arg("WordCount");
+    java.arg("-cp").arg(format!("{}:{}", dir.display(), jars.classpath())).arg("WordCount");
     Ok(java)
 }
 
@@ -43,38 +43,38 @@ pub fn flink() -> Result<Command> {
 }
 
 pub fn quix() -> Result<Command> {
-    let here = cached("application-quix", QUIX, |here| {
+    let dir = cached("application-quix", QUIX, |dir| {
         let mut pip = Command::new("python3");
         pip.args(["-m", "pip", "install", "--quiet", "--no-deps", "--only-binary", ":all:"]);
         pip.args(["--target", "packages", "--requirement", "requirements.txt"]);
-        run(pip, here).map(drop)
+        run(pip, dir).map(drop)
     })?;
     let mut python = Command::new("python3");
-    python.env("PYTHONPATH", here.join("packages")).arg(here.join("copy_topic.py"));
+    python.env("PYTHONPATH", dir.join("packages")).arg(dir.join("copy_topic.py"));
     Ok(python)
 }
 
 /// Returns the command that runs `Copy.java` with the dependencies of its `pom.xml`.
 fn maven(name: &str, files: &[File]) -> Result<Command> {
-    let here = cached(name, files, |here| {
+    let dir = cached(name, files, |dir| {
         let mut maven = Command::new("mvn");
         maven.args(["-q", "-B", "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=libs"]);
-        run(maven, here)?;
-        javac(here, "libs/*", "Copy.java")
+        run(maven, dir)?;
+        javac(dir, "libs/*", "Copy.java")
     })?;
     let mut java = Command::new("java");
     java.args(["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
         // Open these JDK packages, because Flink serializes their classes by reflection.
         .args(["--add-opens=java.base/java.util=ALL-UNNAMED", "--add-opens=java.base/java.lang=ALL-UNNAMED"])
         .args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"])
-        .arg(format!("{}:{}/libs/*", here.display(), here.display()))
+        .arg(format!("{}:{}/libs/*", dir.display(), dir.display()))
         .arg("Copy")
         .env_remove("JAVA_TOOL_OPTIONS");
     Ok(java)
 }
 
-fn javac(here: &Path, classpath: &str, source: &str) -> Result<()> {
+fn javac(dir: &Path, classpath: &str, source: &str) -> Result<()> {
     let mut javac = Command::new("javac");
     javac.args(["-nowarn", "-cp", classpath, source]);
-    run(javac, here).map(drop)
+    run(javac, dir).map(drop)
 }

@@ -39,14 +39,14 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let instance = |name: &str| start(&addresses, &dir, name);
     let first = instance("first")?;
     let second = instance("second")?;
-    let length = Duration::from_secs(if harness.options.all { 300 } else { 30 });
+    let duration = Duration::from_secs(if harness.options.all { 300 } else { 30 });
     let ((expected, third), kills) = kills::during(&mut nodes, || {
         let mut load = Load::start(&addresses, &dir)?;
-        load.write_for(length / 2)?;
+        load.write_for(duration / 2)?;
         // Kill one instance and start another, so that tasks must move and restore their state from the changelog.
         second.kill();
         let third = instance("third")?;
-        load.write_for(length / 2)?;
+        load.write_for(duration / 2)?;
         Ok((load.end()?, third))
     })?;
     let total: usize = expected.values().sum();
@@ -54,13 +54,18 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     output::wait_for(&addresses, "counts", total, || instances.iter().try_for_each(Process::ensure_running))?;
     for instance in instances {
         let status = instance.terminate(STOP_TIMEOUT)?;
+        // The JVM exits with code 143 after SIGTERM.
         ensure!(status.code() == Some(143), "an instance ended with {status}:\n{}", instance.log_tail());
     }
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for record in output::committed(&addresses, "counts")? {
         let count = counts.entry(record.key.clone()).or_default();
         *count += 1;
-        ensure!(record.value == count.to_string(), "the count that follows {} is wrong: {record:?}", *count - 1);
+        ensure!(
+            record.value == count.to_string(),
+            "a word with count {} was not incremented by 1: {record:?}",
+            *count - 1
+        );
     }
     ensure!(counts == expected, "counted {counts:?} instead of {expected:?}");
     Ok(format!("counted {total} words while brokers were killed {kills} times"))
@@ -89,10 +94,10 @@ impl Load {
         Ok(Self { kcat, lines, rng: Rng::new(now_ms()), counts: BTreeMap::new() })
     }
 
-    fn write_for(&mut self, length: Duration) -> Result<()> {
+    fn write_for(&mut self, duration: Duration) -> Result<()> {
         let since = Stopwatch::start();
-        let pause = Duration::from_secs(1) / LINES_PER_SECOND;
-        for at in (0..).map(|n| pause * n).take_while(|at| *at < length) {
+        let interval = Duration::from_secs(1) / LINES_PER_SECOND;
+        for at in (0..).map(|n| interval * n).take_while(|at| *at < duration) {
             pause::until(since, at);
             let words: Vec<String> =
                 (0..WORDS_PER_LINE).map(|_| format!("word-{}", self.rng.below(DIFFERENT_WORDS))).collect();

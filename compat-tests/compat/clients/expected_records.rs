@@ -31,8 +31,8 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
             // Expect no zero byte from kcat: it takes headers from its command line, where zero bytes are impossible.
             let bytes: &'static [u8] = if client.name == "kcat" { &[0xff, 0x80] } else { &[0, 0xff, 0x80] };
             let headers: [(_, &[u8]); 4] = [("a", b"1"), ("b", b"two"), ("bytes", bytes), ("empty", b"")];
-            let with = |it| Expected { headers: headers.into(), ..it };
-            check_only(0, &numbered(0..10).into_iter().map(with).collect::<Vec<_>>())
+            let with_headers = |it| Expected { headers: headers.into(), ..it };
+            check_only(0, &numbered(0..10).into_iter().map(with_headers).collect::<Vec<_>>())
         }
         "nulls" => {
             let some = |text: &str| Some(text.as_bytes().to_vec());
@@ -40,24 +40,24 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
             check_only(0, &pairs.map(|(key, value)| Expected { key, value, ..Expected::default() }))
         }
         "keys" => {
-            let mut all = Vec::new();
-            for records in stored {
-                let keys = records.iter().flat_map(|batch| &batch.records).filter_map(|it| it.key.clone());
-                all.push(keys.collect::<Vec<_>>());
+            let mut keys_by_partition = Vec::new();
+            for batches in stored {
+                let keys = batches.iter().flat_map(|batch| &batch.records).filter_map(|it| it.key.clone());
+                keys_by_partition.push(keys.collect::<Vec<_>>());
             }
-            let mut keys = all.concat();
+            let mut keys = keys_by_partition.concat();
             let mut expected: Vec<Vec<u8>> = numbered(0..200).into_iter().filter_map(|it| it.key).collect();
             keys.sort();
             expected.sort();
             ensure!(keys == expected, "the {} stored keys do not match the 200 sent", keys.len());
-            client.partitioner.check(&all)
+            client.partitioner.check(&keys_by_partition)
         }
         "time" => {
             check_only(0, &numbered(0..3))?;
             let times: Vec<i64> = records(stored, 0).map(|it| it.timestamp).collect();
             let first = times.first().context("partition 0 has no records")?;
-            let since: Vec<i64> = times.iter().map(|time| time - first).collect();
-            ensure!(since == [0, 1000, 2000], "wrong timestamps: {since:?} ms after the first record");
+            let deltas: Vec<i64> = times.iter().map(|time| time - first).collect();
+            ensure!(deltas == [0, 1000, 2000], "wrong timestamps: {deltas:?} ms after the first record");
             Ok(())
         }
         "large" => {
@@ -67,8 +67,9 @@ pub fn check(client: &Client, scenario: &str, stored: &[Vec<StoredBatch>]) -> Re
         "batches" => {
             check_only(0, &numbered(0..10_000))?;
             codec(stored, 0, "gzip")?;
-            let starts = stored.iter().flatten().any(|batch| batch.base == 5003);
-            ensure!(!starts, "a batch starts at offset 5003, so the client's read did not start inside a batch");
+            // The client reads from offset 5003, to test a fetch that starts inside a batch.
+            let is_aligned = stored.iter().flatten().any(|batch| batch.base == 5003);
+            ensure!(!is_aligned, "a batch starts at offset 5003, so the client's read did not start inside a batch");
             Ok(())
         }
         "idempotent" => {
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_of_one_record_may_be_uncompressed() {
+    fn a_small_batch_may_be_uncompressed() {
         let stored = |codec| vec![Vec::new(), vec![batch(0, 0, numbered(0..1)), batch(1, codec, numbered(1..200))]];
         assert_eq!(fault("zstd", &stored(4)), None);
         assert!(fault("zstd", &stored(0)).is_some());

@@ -174,8 +174,8 @@ impl GroupScenario<'_> {
     }
 }
 
-/// Waits until every partition has been read past its offset in `ends`. Each member must account for at least an equal
-/// share of the partitions.
+/// Waits until every partition has been read past its offset in `ends`. Each member must have read that far in at least
+/// its share of the partitions (half of them, with two members).
 fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
     let share = ends.len() / members.len();
     let since = Stopwatch::start();

@@ -121,28 +121,28 @@ impl Program {
                 let version = python_version()?;
                 cached("clients-python", &[PYTHON, &[("python", &version)]].concat(), python)
             }
-            Self::Node(_) => cached("clients-node", NODE, |here| {
+            Self::Node(_) => cached("clients-node", NODE, |dir| {
                 let mut npm = Command::new("npm");
                 npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"]);
-                run(npm, here).map(drop)
+                run(npm, dir).map(drop)
             }),
-            Self::Java(version) => cached(&format!("clients-java-{version}"), JAVA, |here| java(here, version)),
-            Self::Go(_) => cached("clients-go", GO, |here| {
-                std::fs::create_dir(here.join("bin"))?;
+            Self::Java(version) => cached(&format!("clients-java-{version}"), JAVA, |dir| java(dir, version)),
+            Self::Go(_) => cached("clients-go", GO, |dir| {
+                std::fs::create_dir(dir.join("bin"))?;
                 let mut go = go()?;
                 go.args(["build", "-mod=readonly", "-o", "bin/", "./kafka-go", "./kgo", "./sarama"]).env("GOFLAGS", "");
-                run(go, here).map(drop)
+                run(go, dir).map(drop)
             }),
             Self::Rust(_) => cached("clients-rust", RUST, rust),
         }
     }
 }
 
-fn python(here: &Path) -> Result<()> {
+fn python(dir: &Path) -> Result<()> {
     let mut pip = Command::new("python3");
     pip.args(["-m", "pip", "install", "--quiet", "--no-deps", "--only-binary", ":all:"]);
     pip.args(["--target", "packages", "--requirement", "requirements.txt"]);
-    run(pip, here).map(drop)
+    run(pip, dir).map(drop)
 }
 
 /// Returns the Python version. It is part of the cache key, because wheels are built for a specific version.
@@ -152,29 +152,29 @@ fn python_version() -> Result<String> {
     run(python, &std::env::temp_dir())
 }
 
-fn java(here: &Path, version: &str) -> Result<()> {
+fn java(dir: &Path, version: &str) -> Result<()> {
     let mut maven = Command::new("mvn");
     maven.args(["-q", "-B", &format!("-Dkafka={version}"), "dependency:copy-dependencies"]);
     maven.args(["-DincludeScope=runtime", "-DoutputDirectory=libs"]);
-    run(maven, here)?;
+    run(maven, dir)?;
     let mut javac = Command::new("javac");
-    javac.arg("-cp").arg(classpath(here)).arg("Client.java");
-    run(javac, here).map(drop)
+    javac.arg("-cp").arg(classpath(dir)).arg("Client.java");
+    run(javac, dir).map(drop)
 }
 
 fn classpath(dir: &Path) -> String {
     format!("{}:{}/libs/*", dir.display(), dir.display())
 }
 
-fn rust(here: &Path) -> Result<()> {
+fn rust(dir: &Path) -> Result<()> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // Use a separate target directory instead of one inherited from the environment or a configuration file.
-    let target = here.join("target");
+    let target = dir.join("target");
     cargo.args(["build", "--quiet", "--locked", "--bins"]).env("CARGO_TARGET_DIR", &target).env_remove("RUSTFLAGS");
-    run(cargo, here)?;
-    std::fs::create_dir(here.join("bin"))?;
+    run(cargo, dir)?;
+    std::fs::create_dir(dir.join("bin"))?;
     for name in ["kcat", "rskafka", "rust-rdkafka"] {
-        std::fs::copy(target.join("debug").join(name), here.join("bin").join(name))?;
+        std::fs::copy(target.join("debug").join(name), dir.join("bin").join(name))?;
     }
     Ok(std::fs::remove_dir_all(target)?)
 }

@@ -51,7 +51,7 @@ pub fn markdown(date: &str, outcomes: &Outcomes) -> Result<String> {
         }
     }
     for (scenario, reason) in NOT_YET {
-        writeln!(out, "\nNot yet: {scenario}, for {reason}.")?;
+        writeln!(out, "\nNot yet: {scenario} ({reason}).")?;
     }
     Ok(out)
 }

@@ -16,17 +16,17 @@ pub enum Partitioner {
 }
 
 impl Partitioner {
-    /// Checks that each key is in the partition that this partitioner chooses. `found` lists the keys by partition.
+    /// Checks that each key is in the partition that this partitioner chooses.
     ///
     /// # Errors
     /// A key is in the wrong partition.
-    pub fn check(self, found: &[Vec<Vec<u8>>]) -> Result<()> {
-        let count = found.len();
-        for (partition, keys) in found.iter().enumerate() {
+    pub fn check(self, keys_by_partition: &[Vec<Vec<u8>>]) -> Result<()> {
+        let count = keys_by_partition.len();
+        for (partition, keys) in keys_by_partition.iter().enumerate() {
             if self == Self::RoundRobin {
-                let all: usize = found.iter().map(Vec::len).sum();
-                if keys.len() != all / count {
-                    bail!("partition {partition} has {} of {all} records, which is not round-robin", keys.len());
+                let total: usize = keys_by_partition.iter().map(Vec::len).sum();
+                if keys.len() != total / count {
+                    bail!("partition {partition} has {} of {total} records, which is not round-robin", keys.len());
                 }
                 continue;
             }
@@ -42,13 +42,13 @@ impl Partitioner {
     }
 
     fn partition_of(self, key: &[u8], partitions: usize) -> usize {
-        let wide = |hash: u32| usize::try_from(hash).unwrap_or_default();
+        let to_usize = |hash: u32| usize::try_from(hash).unwrap_or_default();
         match self {
-            Self::Murmur2 => wide(murmur2(key) & 0x7fff_ffff) % partitions,
-            Self::Crc32 => wide(crc32(key)) % partitions,
+            Self::Murmur2 => to_usize(murmur2(key) & 0x7fff_ffff) % partitions,
+            Self::Crc32 => to_usize(crc32(key)) % partitions,
             Self::Fnv1a => {
                 let modulus = i32::try_from(partitions).unwrap_or(i32::MAX);
-                wide((fnv1a(key).cast_signed() % modulus).unsigned_abs())
+                to_usize((fnv1a(key).cast_signed() % modulus).unsigned_abs())
             }
             Self::RoundRobin => 0,
         }

@@ -10,10 +10,10 @@ use anyhow::{Context, Result, bail};
 
 use crate::kit::process::Process;
 
-/// Time limit that covers any scenario on a busy machine. The programs themselves time out sooner.
+/// A time limit long enough for any scenario on a busy machine. The programs themselves time out sooner.
 pub const LIMIT: Duration = Duration::from_secs(90);
 
-/// A program of `clients/`. It is killed when dropped.
+/// A client program from `clients/`. It is killed when dropped.
 #[derive(Debug)]
 pub struct Program {
     process: Process,
@@ -49,8 +49,8 @@ impl Program {
     /// The program ends or reaches the time limit first.
     pub fn ready(&self, nth: usize) -> Result<()> {
         let count = |output: &Output| output.lines.iter().filter(|line| *line == "ready").count();
-        let waits = |output: &mut Output| count(output) < nth && !output.ended;
-        let waited = self.output.1.wait_timeout_while(lock(&self.output.0), LIMIT, waits);
+        let keep_waiting = |output: &mut Output| count(output) < nth && !output.ended;
+        let waited = self.output.1.wait_timeout_while(lock(&self.output.0), LIMIT, keep_waiting);
         let (output, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if count(&output) < nth {
             let reason = if output.ended { "the program ended".to_owned() } else { format!("{LIMIT:?} elapsed") };

@@ -3,7 +3,7 @@
 use super::install::Program::{self, Go, Java, Node, Python, Rust};
 use super::partitioner::Partitioner::{self, Crc32, Fnv1a, Murmur2, RoundRobin};
 
-/// Scenarios of all clients, see `clients/README.md`.
+/// The scenarios to run with each client. See `clients/README.md`.
 pub const SCENARIOS: &[&str] = &[
     "none",
     "gzip",

@@ -37,13 +37,13 @@ pub fn check(program: &mut Program, address: &str, topic: &str) -> Result<()> {
 }
 
 fn wait_for(connection: &mut Connection, topic: &str, expected: &State) -> Result<()> {
-    let since = Stopwatch::start();
+    let stopwatch = Stopwatch::start();
     loop {
         let seen = describe(connection, topic)?;
         if seen == *expected {
             return Ok(());
         }
-        if since.left_of(TIMEOUT).is_none() {
+        if stopwatch.left_of(TIMEOUT).is_none() {
             bail!("the broker returns {seen:?} for {topic}, not {expected:?}");
         }
         crate::pause::short();

@@ -20,7 +20,7 @@ const BYTES_PER_SECOND: u64 = 500_000;
 const LARGE: &str = "large";
 /// Pause between two Metadata requests: responses with ten thousand partitions are expensive to encode.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Time limit that is long enough for the whole check on a busy machine.
+/// Time limit of each wait, long enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(240);
 
 pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
@@ -40,7 +40,7 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
     let visible = since.elapsed();
     // Look up the active controller again: another one may have been elected while the logs were being created.
     let (before, active) = (active, self::active(&nodes)?);
-    let stayed = if before == active { "stayed" } else { "changed" };
+    let stayed_or_changed = if before == active { "stayed" } else { "changed" };
 
     let since = Stopwatch::start();
     nodes.kill(active)?;
@@ -53,9 +53,9 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
         }
         pause::short();
     }
-    let replaced = since.elapsed();
+    let controller_replaced = since.elapsed();
     until(&nodes, "all leaders are live nodes", |all| all.values().all(|it| it.leader != active && it.leader >= 0))?;
-    let elected = since.elapsed();
+    let leaders_elected = since.elapsed();
     let all = state::partitions(&mut open(&nodes, survivor)?)?;
     let leader = of(&all, "after").next().context("the new topic has no metadata")?.leader;
     admin::wait_served(&mut open(&nodes, leader)?, "after", 1)?;
@@ -66,13 +66,13 @@ pub fn run(kind: Kind, dir: &Path, partitions: i32) -> Result<String> {
     }
     Ok(format!(
         "the cluster started in {} ms; {partitions} partitions were created in {} ms and visible on all nodes in \
-         {} ms; the active controller {stayed}; after it was killed, \
+         {} ms; the active controller {stayed_or_changed}; after it was killed, \
          a topic could be created in {} ms, and all partitions had leaders in {} ms",
         started.as_millis(),
         created.as_millis(),
         visible.as_millis(),
-        replaced.as_millis(),
-        elected.as_millis()
+        controller_replaced.as_millis(),
+        leaders_elected.as_millis()
     ))
 }
 

@@ -14,7 +14,7 @@ use crate::kit::tools::Tools;
 const TOPICS: &str = "240";
 const RECORDS: &str = "50";
 
-/// Sends 12,000 records, `runs` times.
+/// Sends 50 records to each of 240 new topics, `runs` times.
 ///
 /// # Errors
 /// A record was not acknowledged.

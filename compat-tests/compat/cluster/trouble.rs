@@ -1,6 +1,6 @@
 //! Checks how groups behave while `__consumer_offsets` cannot be replicated, first with a frozen follower and then with
-//! an ISR below `min.insync.replicas`. Reads must return at once, commits must fail promptly, and members must stay in
-//! the group. Commits must succeed again once replication recovers.
+//! an ISR below `min.insync.replicas`. Read-only group requests must return at once, commits must fail promptly, and
+//! members must stay in the group. Commits must succeed again once replication recovers.
 
 use std::path::Path;
 use std::time::Duration;
@@ -90,8 +90,8 @@ impl TroubleTest<'_> {
         Ok(took)
     }
 
-    /// Sends a commit that cannot be replicated, with reads and heartbeats in parallel. Returns how long the commit
-    /// took.
+    /// Sends a commit that cannot be replicated, and checks that read-only group requests stay fast meanwhile. Returns
+    /// how long the commit took to fail.
     fn failing_commit(&mut self) -> Result<Duration> {
         let mut committing = self.coordinator()?;
         let mut reading = self.coordinator()?;

@@ -20,7 +20,7 @@ const TOPIC: &str = "few";
 /// The replica with all records, and the one that lacks some.
 const AHEAD: i32 = 1;
 const BEHIND: i32 = 2;
-/// A controller without a replica of the partition.
+/// A node without a replica of the partition.
 const WITHOUT_REPLICA: i32 = 3;
 /// Time limit that covers a broker session timeout and an election.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -62,8 +62,8 @@ pub fn run(kind: Kind, dir: &Path) -> Result<String> {
     nodes.kill(BEHIND)?;
     until(&nodes, WITHOUT_REPLICA, "the replica that was ahead leads", |it| it.leader == AHEAD)?;
     until_served(&nodes, AHEAD)?;
-    let truncated = values(&nodes, AHEAD)?;
-    ensure!(truncated == kept, "node {AHEAD} has {truncated:?}, but {kept:?} is committed");
+    let after_truncation = values(&nodes, AHEAD)?;
+    ensure!(after_truncation == kept, "node {AHEAD} has {after_truncation:?}, but {kept:?} is committed");
     nodes.check_health()?;
     if kind == Kind::Ottla {
         check_logged(&nodes, BEHIND, "unclean leader election")?;
@@ -97,7 +97,7 @@ fn create(connection: &mut Connection) -> Result<()> {
     }
 }
 
-/// Waits until `holds` is true for the partition in this node's metadata.
+/// Waits until `holds` is true for the partition in the metadata of node `id`.
 fn until(nodes: &Nodes, id: i32, what: &str, holds: impl Fn(&PartitionState) -> bool) -> Result<PartitionState> {
     let (since, key) = (Stopwatch::start(), (TOPIC.to_owned(), 0));
     let mut connection = open(nodes, id)?;
@@ -111,7 +111,7 @@ fn until(nodes: &Nodes, id: i32, what: &str, holds: impl Fn(&PartitionState) -> 
     }
 }
 
-/// Waits until this node serves requests as the leader.
+/// Waits until node `id` serves requests as the leader.
 fn until_served(nodes: &Nodes, id: i32) -> Result<()> {
     admin::wait_served(&mut open(nodes, id)?, TOPIC, 1)
 }

@@ -14,7 +14,7 @@ use crate::pause;
 use crate::raw::record::{self, StoredBatch};
 use crate::raw::{Connection, reader};
 
-/// Time limit that covers any compaction of these small logs on a busy machine.
+/// Long enough to compact these small logs, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Time range of each cleaner pass, in milliseconds since 1970. Delete horizons depend on the clock, so the text
@@ -108,11 +108,11 @@ impl LogText<'_> {
             id if self.producer_ids => format!("producer {id}"),
             _ => format!("producer #{number}"),
         };
-        let horizon = match batch.delete_horizon() {
+        let base_timestamp = match batch.delete_horizon() {
             None => format!("from {}", batch.base_timestamp),
             Some(horizon) => {
-                let at = horizon - self.delete_retention_ms;
-                let pass = self.passes.iter().position(|pass| pass.contains(&at));
+                let cleaned_at = horizon - self.delete_retention_ms;
+                let pass = self.passes.iter().position(|pass| pass.contains(&cleaned_at));
                 let pass =
                     pass.with_context(|| format!("delete horizon {horizon} fits no pass of {:?}", self.passes))?;
                 format!("horizon of pass {}", pass + 1)
@@ -120,7 +120,7 @@ impl LogText<'_> {
         };
         writeln!(
             text,
-            "  batch {} +{} attributes {:#x} epoch {} {id} epoch {} sequence {} {horizon} to {}: {} records",
+            "  batch {} +{} attributes {:#x} epoch {} {id} epoch {} sequence {} {base_timestamp} to {}: {} records",
             batch.base,
             batch.last_delta,
             batch.attributes,

@@ -29,29 +29,39 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 /// # Errors
 /// The compaction takes more memory than allowed, does not end, or loses a key.
 pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
-    let map = (MAP_MIB << 20).to_string();
-    let layout = Layout::default().with("log.cleaner.dedupe.buffer.size", &map).with("log.cleaner.backoff.ms", "50");
+    let map_bytes = (MAP_MIB << 20).to_string();
+    let layout =
+        Layout::default().with("log.cleaner.dedupe.buffer.size", &map_bytes).with("log.cleaner.backoff.ms", "50");
     let broker = Broker::start(kind, dir, layout)?;
     let log_dir = broker.node().log_dirs().into_iter().next().context("no log directory")?;
     let mut connection = Connection::open(&broker.address())?;
     compaction::fill(&mut connection, "many", KEYS, Codec::None)?;
     let end = active_base(&log_dir.join("many-0"))?;
-    let (before, _) = broker.process().resident_kib()?;
+    let (before_kib, _) = broker.process().resident_kib()?;
     let since = Stopwatch::start();
     admin::alter(&mut connection, "many", &[("min.cleanable.dirty.ratio", "0")])?;
-    let (mut passes, mut peak) = (BTreeSet::new(), before);
-    while !passes.contains(&end) {
-        peak = peak.max(broker.process().resident_kib()?.0);
-        passes.extend(cleaner_offsets(&log_dir).unwrap_or_default().into_values());
-        ensure!(since.left_of(TIMEOUT).is_some(), "cleaner at offset {:?} of {end} after {TIMEOUT:?}", passes.last());
+    let (mut checkpoints, mut peak_kib) = (BTreeSet::new(), before_kib);
+    while !checkpoints.contains(&end) {
+        peak_kib = peak_kib.max(broker.process().resident_kib()?.0);
+        checkpoints.extend(cleaner_offsets(&log_dir).unwrap_or_default().into_values());
+        ensure!(
+            since.left_of(TIMEOUT).is_some(),
+            "cleaner at offset {:?} of {end} after {TIMEOUT:?}",
+            checkpoints.last()
+        );
         pause::short();
     }
     let took = since.elapsed();
     // Passes are counted by their cleaner checkpoints, so leave out the initial checkpoint at offset 0.
-    passes.remove(&0);
-    let growth_mib = peak.saturating_sub(before) / 1024;
-    let fits = (MAP_MIB << 20) / 24 * 9 / 10;
-    ensure!(passes.len() as u64 >= KEYS / fits, "{} keys took only {} passes: {passes:?}", KEYS, passes.len());
+    checkpoints.remove(&0);
+    let growth_mib = peak_kib.saturating_sub(before_kib) / 1024;
+    let keys_per_pass = (MAP_MIB << 20) / 24 * 9 / 10;
+    ensure!(
+        checkpoints.len() as u64 >= KEYS / keys_per_pass,
+        "{} keys took only {} passes: {checkpoints:?}",
+        KEYS,
+        checkpoints.len()
+    );
     ensure!(
         kind == Kind::Kafka || growth_mib <= MAX_GROWTH_MIB,
         "resident memory grew by {growth_mib} MiB, but the limit is {MAX_GROWTH_MIB} MiB"
@@ -61,5 +71,5 @@ pub fn bounded(kind: Kind, dir: &Path) -> Result<String> {
         keys.extend(batch.records.into_iter().filter_map(|record| record.key));
     }
     ensure!(keys.len() as u64 == KEYS, "{} of {KEYS} keys are left", keys.len());
-    Ok(format!("{} passes took {:.1} s; memory grew by {growth_mib} MiB", passes.len(), took.as_secs_f64()))
+    Ok(format!("{} passes took {:.1} s; memory grew by {growth_mib} MiB", checkpoints.len(), took.as_secs_f64()))
 }

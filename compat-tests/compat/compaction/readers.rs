@@ -38,13 +38,13 @@ pub fn beside(kind: Kind, dir: &Path) -> Result<String> {
     let mut loads = (0..PRODUCERS).map(|n| Load::new(KEPT, n, &mut connection)).collect::<Result<Vec<_>>>()?;
     let progress: Vec<_> = loads.iter().map(|load| (load.partition, load.progress())).collect();
     let (stop, reads, passes) = (AtomicBool::new(false), AtomicUsize::new(0), &mut BTreeSet::new());
-    let faults = std::thread::scope(|scope| {
+    let errors = std::thread::scope(|scope| {
         let reader = |n: u64| {
             let (address, progress, stop, reads) = (&address, &progress, &stop, &reads);
             scope.spawn(move || {
-                let done = read_until_stopped(address, progress, &mut Rng::new(n), stop, reads);
+                let result = read_until_stopped(address, progress, &mut Rng::new(n), stop, reads);
                 stop.store(true, Ordering::Relaxed);
-                done.with_context(|| format!("reader {n}"))
+                result.with_context(|| format!("reader {n}"))
             })
         };
         let readers: Vec<_> = (0..READERS).map(reader).collect();
@@ -58,10 +58,10 @@ pub fn beside(kind: Kind, dir: &Path) -> Result<String> {
             }
             stop.store(true, Ordering::Relaxed);
         });
-        let ended = readers.into_iter().map(|reader| reader.join().unwrap_or_else(|_| bail!("a reader panicked")));
-        ended.filter_map(Result::err).map(|error| format!("{error:#}")).chain(load_faults(&loads)).collect::<Vec<_>>()
+        let joined = readers.into_iter().map(|reader| reader.join().unwrap_or_else(|_| bail!("a reader panicked")));
+        joined.filter_map(Result::err).map(|error| format!("{error:#}")).chain(load_faults(&loads)).collect::<Vec<_>>()
     });
-    ensure!(faults.is_empty(), "{}", faults.join("; "));
+    ensure!(errors.is_empty(), "{}", errors.join("; "));
     ensure!(passes.len() >= PASSES, "only {} compactions ran during the reads", passes.len());
     let records: u64 = loads.iter().map(Load::acknowledged).sum();
     Ok(format!("{} reads ran during {} compactions of {records} records", reads.load(Ordering::Relaxed), passes.len()))
@@ -79,7 +79,7 @@ fn read_until_stopped(
         let partition = i32::try_from(rng.below(PARTITIONS.cast_unsigned().into()))?;
         let expected: Vec<(usize, u64)> = (0..)
             .zip(progress)
-            .filter(|(_, (of, _))| *of == partition)
+            .filter(|(_, (load_partition, _))| *load_partition == partition)
             .map(|(producer, (_, acknowledged))| (producer, acknowledged.load(Ordering::Acquire)))
             .collect();
         let end = admin::end_offsets(&mut connection, TOPIC, PARTITIONS)?;

@@ -1,4 +1,5 @@
-//! Transactions in compacted topics: Apache Kafka writes them, and each broker compacts a copy of the same directory.
+//! Transactions in compacted topics. Apache Kafka writes the log directory; then Apache Kafka and the broker under
+//! test each compact a copy of it.
 
 use std::path::Path;
 
@@ -31,15 +32,15 @@ pub fn compact_copies(dir: &Path, other: Kind) -> Result<(String, String)> {
         .with("transaction.state.log.num.partitions", "1");
     let start = i64::try_from(stopwatch::now_ms())?;
     let broker = Broker::start(Kind::Kafka, dir, layout)?;
-    let first_open = write(&mut Writer::new(&broker, start)?)?;
+    let open_segment_base = write(&mut Writer::new(&broker, start)?)?;
     let node = broker.stop()?;
     let data = node.log_dirs().into_iter().next().context("no log directory")?;
-    let (copy, done) = (data.with_extension("copy"), data.with_extension("kafka"));
+    let (copy, kafka_result) = (data.with_extension("copy"), data.with_extension("kafka"));
     copy_all(&data, &copy)?;
-    let expected = compact(&node, Kind::Kafka, start, first_open)?;
-    std::fs::rename(&data, &done)?;
+    let expected = compact(&node, Kind::Kafka, start, open_segment_base)?;
+    std::fs::rename(&data, &kafka_result)?;
     std::fs::rename(&copy, &data)?;
-    let actual = compact(&node, other, start, first_open)?;
+    let actual = compact(&node, other, start, open_segment_base)?;
     // Save the dump of `other`'s logs, for debugging if it differs from Apache Kafka's.
     std::fs::write(dir.join("compacted.txt"), &actual)?;
     Ok((expected, actual))
@@ -55,6 +56,7 @@ impl Writer {
         Ok(Self { connection: Connection::open(&broker.address())?, start })
     }
 
+    /// Builds one record per word of `text`: `key=value`, or `key-` for a tombstone.
     fn records(&self, step: i64, text: &str) -> Vec<NewRecord> {
         let record = |(word, n): (&str, i64)| {
             let timestamp = self.start + step * STEP_MS + n;
@@ -93,7 +95,7 @@ const LZ4: BatchOptions = BatchOptions { codec: Codec::Lz4, ..PLAIN };
 /// Writes consecutive and concurrent transactions over several segments. Some commit, some abort, some have all their
 /// keys overwritten later, and one stays open. Returns the base offset of the segment that holds the open transaction.
 /// Compaction must stop at that offset.
-fn write(to: &mut Writer) -> Result<i64> {
+fn write(writer: &mut Writer) -> Result<i64> {
     for topic in TOPICS {
         let configs = [
             ("cleanup.policy", "compact"),
@@ -101,59 +103,59 @@ fn write(to: &mut Writer) -> Result<i64> {
             ("min.cleanable.dirty.ratio", "1"),
             ("delete.retention.ms", "1"),
         ];
-        admin::create_with(&mut to.connection, topic, 1, &configs)?;
+        admin::create_with(&mut writer.connection, topic, 1, &configs)?;
     }
-    let mut a = TransactionalProducer::new(&mut to.connection, "a")?;
-    let mut b = TransactionalProducer::new(&mut to.connection, "b")?;
-    let mut c = TransactionalProducer::new(&mut to.connection, "c")?;
-    to.plain("ended", 0, "a=0 b=0 c=0 d=0 e=0")?;
-    to.in_transaction(&mut a, "ended", 0, PLAIN, "a=1 b=1")?;
-    a.end(&mut to.connection, true)?;
-    to.in_transaction(&mut b, "ended", 1, LZ4, "c=bad d=bad x=bad")?;
-    to.plain("ended", 1, "e=1")?;
-    b.end(&mut to.connection, false)?;
-    to.in_transaction(&mut a, "ended", 1, LZ4, "f=1 g=1")?;
-    to.in_transaction(&mut b, "ended", 2, PLAIN, "h=bad a=bad")?;
-    to.in_transaction(&mut a, "ended", 2, PLAIN, "a=2 f=2")?;
-    a.end(&mut to.connection, true)?;
-    to.plain("ended", 3, "h=1 n=1")?;
-    b.end(&mut to.connection, false)?;
-    to.in_transaction(&mut a, "ended", 3, PLAIN, "i=1 j=1")?;
-    a.end(&mut to.connection, true)?;
-    to.plain("ended", 4, "i=2 j=2 n=2")?;
-    to.in_transaction(&mut b, "ended", 4, PLAIN, "k=bad i=bad")?;
-    to.in_transaction(&mut a, "ended", 4, LZ4, "l- d- m=1")?;
-    b.end(&mut to.connection, false)?;
-    a.end(&mut to.connection, true)?;
-    to.plain("ended", 5, "z=1")?;
-    to.plain("open", 0, "a=0 b=0")?;
-    to.in_transaction(&mut a, "open", 0, PLAIN, "a=1")?;
-    a.end(&mut to.connection, true)?;
-    to.plain("open", 1, "a=2")?;
-    let first_open = to.plain("open", 2, "b=2")?;
-    to.in_transaction(&mut c, "open", 2, PLAIN, "a=3")?;
-    to.plain("open", 3, "a=4 b=4")?;
-    to.plain("open", 4, "z=1")?;
-    Ok(first_open)
+    let mut a = TransactionalProducer::new(&mut writer.connection, "a")?;
+    let mut b = TransactionalProducer::new(&mut writer.connection, "b")?;
+    let mut c = TransactionalProducer::new(&mut writer.connection, "c")?;
+    writer.plain("ended", 0, "a=0 b=0 c=0 d=0 e=0")?;
+    writer.in_transaction(&mut a, "ended", 0, PLAIN, "a=1 b=1")?;
+    a.end(&mut writer.connection, true)?;
+    writer.in_transaction(&mut b, "ended", 1, LZ4, "c=bad d=bad x=bad")?;
+    writer.plain("ended", 1, "e=1")?;
+    b.end(&mut writer.connection, false)?;
+    writer.in_transaction(&mut a, "ended", 1, LZ4, "f=1 g=1")?;
+    writer.in_transaction(&mut b, "ended", 2, PLAIN, "h=bad a=bad")?;
+    writer.in_transaction(&mut a, "ended", 2, PLAIN, "a=2 f=2")?;
+    a.end(&mut writer.connection, true)?;
+    writer.plain("ended", 3, "h=1 n=1")?;
+    b.end(&mut writer.connection, false)?;
+    writer.in_transaction(&mut a, "ended", 3, PLAIN, "i=1 j=1")?;
+    a.end(&mut writer.connection, true)?;
+    writer.plain("ended", 4, "i=2 j=2 n=2")?;
+    writer.in_transaction(&mut b, "ended", 4, PLAIN, "k=bad i=bad")?;
+    writer.in_transaction(&mut a, "ended", 4, LZ4, "l- d- m=1")?;
+    b.end(&mut writer.connection, false)?;
+    a.end(&mut writer.connection, true)?;
+    writer.plain("ended", 5, "z=1")?;
+    writer.plain("open", 0, "a=0 b=0")?;
+    writer.in_transaction(&mut a, "open", 0, PLAIN, "a=1")?;
+    a.end(&mut writer.connection, true)?;
+    writer.plain("open", 1, "a=2")?;
+    let open_segment_base = writer.plain("open", 2, "b=2")?;
+    writer.in_transaction(&mut c, "open", 2, PLAIN, "a=3")?;
+    writer.plain("open", 3, "a=4 b=4")?;
+    writer.plain("open", 4, "z=1")?;
+    Ok(open_segment_base)
 }
 
 /// Runs the cleaner repeatedly. One pass sets a delete horizon on each marker whose transaction has no records left,
 /// and the next pass removes that marker.
-fn compact(node: &Node, kind: Kind, start: i64, first_open: i64) -> Result<String> {
+fn compact(node: &Node, kind: Kind, start: i64, open_segment_base: i64) -> Result<String> {
     let broker = node.start(kind)?;
     let log_dir = node.log_dirs().into_iter().next().context("no log directory")?;
-    let mut to = Writer::new(&broker, start)?;
+    let mut writer = Writer::new(&broker, start)?;
     for topic in TOPICS {
-        admin::wait_served(&mut to.connection, topic, 1)?;
+        admin::wait_served(&mut writer.connection, topic, 1)?;
     }
     let (mut passes, mut text): (Passes, _) = (Vec::new(), String::new());
     for number in 1..=3 {
         let begin = i64::try_from(stopwatch::now_ms())?;
         for topic in TOPICS {
-            admin::alter(&mut to.connection, topic, &[("min.cleanable.dirty.ratio", "0")])?;
+            admin::alter(&mut writer.connection, topic, &[("min.cleanable.dirty.ratio", "0")])?;
         }
-        let ended = active_base(&log_dir.join("ended-0"))?;
-        wait_cleaned(&log_dir, &[("ended-0", ended), ("open-0", first_open)])
+        let active_segment_base = active_base(&log_dir.join("ended-0"))?;
+        wait_cleaned(&log_dir, &[("ended-0", active_segment_base), ("open-0", open_segment_base)])
             .with_context(|| format!("pass {number} of {}", kind.name()))?;
         passes.push(begin..=i64::try_from(stopwatch::now_ms())?);
         text += &format!("pass {number}\n");
@@ -174,10 +176,10 @@ fn compact(node: &Node, kind: Kind, start: i64, first_open: i64) -> Result<Strin
             }
         }
         for topic in TOPICS {
-            admin::alter(&mut to.connection, topic, &[("min.cleanable.dirty.ratio", "1")])?;
+            admin::alter(&mut writer.connection, topic, &[("min.cleanable.dirty.ratio", "1")])?;
         }
-        to.plain("ended", 4 + 2 * number, "y=1 m=2")?;
-        to.plain("ended", 5 + 2 * number, "z=1")?;
+        writer.plain("ended", 4 + 2 * number, "y=1 m=2")?;
+        writer.plain("ended", 5 + 2 * number, "z=1")?;
         // Wait until the delete horizons set in this pass have expired, so that the next pass can remove their markers.
         pause::until(Stopwatch::start(), std::time::Duration::from_millis(20));
     }

@@ -78,16 +78,16 @@ impl Workload {
     /// Creates the topics with `min.cleanable.dirty.ratio=1`, so that the cleaner does not start while records are
     /// still being written.
     fn create(&mut self) -> Result<()> {
-        let (day, days) = (DAY.to_string(), (5 * DAY).to_string());
-        let own: &[(&str, &[(&str, &str)])] = &[
+        let (day, five_days) = (DAY.to_string(), (5 * DAY).to_string());
+        let overrides: &[(&str, &[(&str, &str)])] = &[
             ("keys", &[("delete.retention.ms", "1")]),
             ("bulk", &[("segment.bytes", "1048576"), ("index.interval.bytes", "2048"), ("segment.ms", "999999999")]),
             ("lag", &[("min.compaction.lag.ms", &day)]),
             ("overdue", &[]),
-            ("both", &[("cleanup.policy", "compact,delete"), ("retention.ms", &days)]),
+            ("both", &[("cleanup.policy", "compact,delete"), ("retention.ms", &five_days)]),
             ("ratio", &[]),
         ];
-        for (topic, configs) in own {
+        for (topic, configs) in overrides {
             let mut all =
                 vec![("cleanup.policy", "compact"), ("segment.ms", "60000"), ("min.cleanable.dirty.ratio", "1")];
             all.retain(|(key, _)| configs.iter().all(|(other, _)| other != key));
@@ -104,29 +104,29 @@ impl Workload {
             producers.push(move |sequence| Some(Producer { id, epoch, sequence }));
             self.idle_producer = (id, epoch);
         }
-        let [p, r, q] = producers.as_slice() else { return Ok(()) };
+        let [first, second, idle] = producers.as_slice() else { return Ok(()) };
         self.produce_all(&[
             BatchSpec("keys", 0, Codec::None, None, "a=1 b=1 c=1 d=1"),
             BatchSpec("keys", 0, Codec::Gzip, None, "a=2 e=1 f=1"),
             BatchSpec("keys", 0, Codec::Snappy, None, "c=2 g=1 c=3 n=1"),
             BatchSpec("keys", 0, Codec::Lz4, None, "d=2 h=1 i=1 i=2"),
             BatchSpec("keys", 0, Codec::Zstd, None, "b=2 j=1 =1 o=1"),
-            BatchSpec("keys", 0, Codec::None, p(0), "gone=1 gone=2"),
+            BatchSpec("keys", 0, Codec::None, first(0), "gone=1 gone=2"),
             BatchSpec("keys", 10, Codec::None, None, "c- k=1 c- never-"),
             BatchSpec("keys", 10, Codec::Gzip, None, "e- l=1 l=2"),
             BatchSpec("keys", 10, Codec::Snappy, None, "n- n=2 n-"),
             BatchSpec("keys", 10, Codec::Lz4, None, "h- i- h=2"),
             BatchSpec("keys", 10, Codec::Zstd, None, "m=1 a=3 =2 o-"),
-            BatchSpec("keys", 20, Codec::None, p(2), "p=1 q=1"),
-            BatchSpec("keys", 20, Codec::Zstd, p(4), "p=2 q=2 gone=3"),
-            BatchSpec("keys", 20, Codec::Gzip, q(0), "r=1 s=1"),
-            BatchSpec("keys", 20, Codec::None, r(0), "t=1"),
-            BatchSpec("keys", 20, Codec::None, r(1), "u=1"),
+            BatchSpec("keys", 20, Codec::None, first(2), "p=1 q=1"),
+            BatchSpec("keys", 20, Codec::Zstd, first(4), "p=2 q=2 gone=3"),
+            BatchSpec("keys", 20, Codec::Gzip, idle(0), "r=1 s=1"),
+            BatchSpec("keys", 20, Codec::None, second(0), "t=1"),
+            BatchSpec("keys", 20, Codec::None, second(1), "u=1"),
             BatchSpec("keys", 20, Codec::Lz4, None, "p=3 q=3 r=2 s=2 t=2 gone-"),
             BatchSpec("lag", 0, Codec::None, None, "a=1 b=1"),
             BatchSpec("lag", 10, Codec::Gzip, None, "a=2 c=1"),
-            // Write records that are less than an hour old, and so within `min.compaction.lag.ms`. Compaction must stop
-            // here, even though the next batch has an old timestamp.
+            // The workload's start time is 240 hours ago, so these records are younger than `min.compaction.lag.ms`.
+            // Compaction must stop here, even though the next batch has an old timestamp.
             BatchSpec("lag", 239 * 60 + 10, Codec::None, None, "a=3 b=2"),
             BatchSpec("lag", 20, Codec::None, None, "a=4"),
             BatchSpec("lag", 239 * 60 + 20, Codec::None, None, "a=5"),
@@ -135,14 +135,14 @@ impl Workload {
             BatchSpec("overdue", 20, Codec::None, None, "a=3"),
             BatchSpec("both", 0, Codec::None, None, "a=1 b=1 old=1"),
             BatchSpec("both", 10, Codec::None, None, "a=2"),
-            BatchSpec("both", 200 * 60, Codec::None, q(0), "a=3 b=2"),
+            BatchSpec("both", 200 * 60, Codec::None, idle(0), "a=3 b=2"),
             BatchSpec("both", 201 * 60, Codec::Zstd, None, "a=4 c=1"),
             BatchSpec("both", 202 * 60, Codec::None, None, "c=2"),
             BatchSpec("ratio", 0, Codec::None, None, &records_with_long_values("a a b c d e f g h i j k", 1)),
             BatchSpec("ratio", 10, Codec::None, None, "a=3"),
         ])?;
-        let keys = self.produce(&BatchSpec("keys", 30, Codec::None, None, "z=1"))?;
-        let bulk = self.bulk(6, 7)?;
+        let keys_end = self.produce(&BatchSpec("keys", 30, Codec::None, None, "z=1"))?;
+        let bulk_end = self.bulk(6, 7)?;
         // Wait until retention has deleted the old records of the topic `both`, so that only the rest is compacted.
         self.wait_start("both", 4)?;
         self.pass(
@@ -154,7 +154,14 @@ impl Workload {
                 ("both", &[("min.cleanable.dirty.ratio", "0")]),
                 ("ratio", &[("min.cleanable.dirty.ratio", "0.5")]),
             ],
-            &[("keys-0", keys), ("bulk-0", bulk), ("lag-0", 4), ("overdue-0", 4), ("both-0", 8), ("ratio-0", 12)],
+            &[
+                ("keys-0", keys_end),
+                ("bulk-0", bulk_end),
+                ("lag-0", 4),
+                ("overdue-0", 4),
+                ("both-0", 8),
+                ("ratio-0", 12),
+            ],
         )
     }
 
@@ -162,19 +169,19 @@ impl Workload {
     /// its producer's last.
     fn second_pass(&mut self) -> Result<()> {
         self.prevent_passes()?;
-        let q = Some(Producer { id: self.idle_producer.0, epoch: self.idle_producer.1, sequence: 2 });
+        let idle = Some(Producer { id: self.idle_producer.0, epoch: self.idle_producer.1, sequence: 2 });
         self.produce_all(&[
             BatchSpec("keys", 40, Codec::None, None, "v=1 a=4 c=9 b-"),
-            BatchSpec("keys", 40, Codec::Gzip, q, "w=1 f- j-"),
+            BatchSpec("keys", 40, Codec::Gzip, idle, "w=1 f- j-"),
             BatchSpec("ratio", 20, Codec::None, None, "a=4"),
             BatchSpec("ratio", 30, Codec::None, None, "a=5"),
         ])?;
-        let keys = self.produce(&BatchSpec("keys", 50, Codec::None, None, "x=1"))?;
-        let bulk = self.bulk(3, 8)?;
+        let keys_end = self.produce(&BatchSpec("keys", 50, Codec::None, None, "x=1"))?;
+        let bulk_end = self.bulk(3, 8)?;
         // This pass starts after the delete horizon that the first pass set, so it removes the old tombstones.
         self.pass(
             &[("keys", &[("min.cleanable.dirty.ratio", "0")]), ("bulk", &[("min.cleanable.dirty.ratio", "0")])],
-            &[("keys-0", keys), ("bulk-0", bulk), ("ratio-0", 12)],
+            &[("keys-0", keys_end), ("bulk-0", bulk_end), ("ratio-0", 12)],
         )
     }
 
@@ -186,9 +193,9 @@ impl Workload {
             BatchSpec("keys", 60, Codec::None, None, "b=3 x- z-"),
             BatchSpec("ratio", 40, Codec::None, None, &records_with_long_values("a b c d e f g h i j k l m n", 2)),
         ])?;
-        let keys = self.produce(&BatchSpec("keys", 70, Codec::None, None, "y=1"))?;
-        let ratio = self.produce(&BatchSpec("ratio", 50, Codec::None, None, "z=1"))?;
-        self.pass(&[("keys", &[("min.cleanable.dirty.ratio", "0")])], &[("keys-0", keys), ("ratio-0", ratio)])
+        let keys_end = self.produce(&BatchSpec("keys", 70, Codec::None, None, "y=1"))?;
+        let ratio_end = self.produce(&BatchSpec("ratio", 50, Codec::None, None, "z=1"))?;
+        self.pass(&[("keys", &[("min.cleanable.dirty.ratio", "0")])], &[("keys-0", keys_end), ("ratio-0", ratio_end)])
     }
 
     /// Suspends compaction of the topics `keys` and `bulk` while the records for the next pass are written.
@@ -245,19 +252,19 @@ impl Workload {
             "{topic}: kcat read {} records, expected {records}",
             consumed.lines().count()
         );
-        let sum = crc32c::crc32c(consumed.as_bytes());
-        self.text += &format!("{topic} from {start:?} to {end:?}, consumed {sum:08x}\n{files}");
+        let checksum = crc32c::crc32c(consumed.as_bytes());
+        self.text += &format!("{topic} from {start:?} to {end:?}, consumed {checksum:08x}\n{files}");
         Ok(())
     }
 
-    fn produce_all(&mut self, lines: &[BatchSpec<'_>]) -> Result<()> {
-        lines.iter().try_for_each(|line| self.produce(line).map(drop))
+    fn produce_all(&mut self, batches: &[BatchSpec<'_>]) -> Result<()> {
+        batches.iter().try_for_each(|batch| self.produce(batch).map(drop))
     }
 
     /// Produces a batch, and returns its first offset.
     fn produce(&mut self, BatchSpec(topic, minute, codec, producer, records): &BatchSpec<'_>) -> Result<i64> {
         let time = self.start + minute * MINUTE;
-        let fresh = records.split(' ').zip(0..).map(|(word, n): (&str, i64)| {
+        let new_records = records.split(' ').zip(0..).map(|(word, n): (&str, i64)| {
             // The timestamps are deliberately out of order.
             let timestamp = time + n * 7919 % 100;
             match word.split_once('=') {
@@ -266,7 +273,7 @@ impl Workload {
             }
         });
         let options = BatchOptions { codec: *codec, producer: *producer, is_transactional: false };
-        self.send(topic, &encode_batch(&fresh.collect::<Vec<_>>(), options)?)
+        self.send(topic, &encode_batch(&new_records.collect::<Vec<_>>(), options)?)
             .with_context(|| format!("{topic}: {records}"))
     }
 
@@ -283,7 +290,7 @@ impl Workload {
     fn bulk(&mut self, mib: u64, seed: u64) -> Result<i64> {
         let mut rng = Rng::new(seed);
         for n in 0..mib * 20 {
-            let fresh: Vec<NewRecord> = (0..100)
+            let new_records: Vec<NewRecord> = (0..100)
                 .map(|_| NewRecord {
                     timestamp: self.start + i64::try_from(n).unwrap_or(0),
                     key: rng.below(6000).to_string().into_bytes(),
@@ -291,8 +298,10 @@ impl Workload {
                     value: (rng.below(30) > 0).then(|| rng.bytes(500).iter().map(|byte| b'a' + byte % 16).collect()),
                 })
                 .collect();
-            let batch =
-                encode_batch(&fresh, BatchOptions { codec: Codec::None, producer: None, is_transactional: false })?;
+            let batch = encode_batch(
+                &new_records,
+                BatchOptions { codec: Codec::None, producer: None, is_transactional: false },
+            )?;
             self.send("bulk", &batch)?;
         }
         active_base(&self.log_dir.join("bulk-0"))

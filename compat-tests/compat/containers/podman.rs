@@ -57,7 +57,7 @@ impl Podman {
         &self.folder
     }
 
-    /// Sets the environment variables that point podman to this configuration, even if `command` runs it indirectly.
+    /// Sets environment variables on `command`, so that any podman process it starts uses this configuration.
     pub fn environment(&self, mut command: Command) -> Command {
         command.env("CONTAINERS_CONF", self.folder.join("containers.conf"));
         command.env("CONTAINERS_STORAGE_CONF", self.folder.join("storage.conf"));
@@ -92,7 +92,8 @@ impl Podman {
             r#"CMD ["/etc/kafka/docker/run"]"#,
         ];
         self.import_as(root, IMAGE, &changes)?;
-        // Also tag the image as Confluent Platform 7.9 (Kafka 3), a version for which test libraries start ZooKeeper.
+        // Also tag the image as Confluent Platform 7.9 (Kafka 3), to cover the case in which a test library starts
+        // ZooKeeper in the container.
         self.run(&["tag", IMAGE, &format!("{REPOSITORY}:7.9.1")]).map(drop)
     }
 
@@ -115,10 +116,10 @@ impl Podman {
         let mut podman = self.environment(Command::new("podman"));
         podman.args(["system", "service", "--time=0"]).arg(format!("unix://{}", socket.display()));
         let process = Process::start(podman, &self.folder.join("docker.log"))?;
-        let since = Stopwatch::start();
+        let stopwatch = Stopwatch::start();
         while !socket.exists() {
             process.ensure_running()?;
-            ensure!(since.left_of(Duration::from_secs(30)).is_some(), "podman's Docker socket did not appear");
+            ensure!(stopwatch.left_of(Duration::from_secs(30)).is_some(), "podman's Docker socket did not appear");
             crate::pause::short();
         }
         Ok(DockerApi { socket, _process: process })

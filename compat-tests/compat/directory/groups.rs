@@ -1,5 +1,5 @@
-//! Hands a data directory that contains consumer groups from Apache Kafka to Ottla and back, or vice versa. Every
-//! member, group state and committed offset is kept, even after compaction.
+//! Checks that consumer groups survive when Apache Kafka and Ottla take turns on one data directory. Every member,
+//! group state and committed offset must be kept, even after compaction.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -44,14 +44,14 @@ const OFFSETS: &str = "__consumer_offsets-0";
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let (writer, reader) = writer_and_reader(name);
     let clean = name.contains("SIGTERM");
-    let end = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
+    let stop = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
     let layout = Layout::default()
         .with("offsets.topic.num.partitions", "1")
         .with("offsets.topic.segment.bytes", "1048576")
         .with("log.cleaner.backoff.ms", "100")
         .with("log.cleaner.min.cleanable.ratio", "0.01")
         .with("log.segment.delete.delay.ms", "0");
-    let files = |node: &Node| dump::dump(&harness.tools, &node.log_dirs(), clean);
+    let dump_files = |node: &Node| dump::dump(&harness.tools, &node.log_dirs(), clean);
 
     let broker = Broker::start(writer, &harness.folder(name)?, layout)?;
     write_first(harness, &broker)?;
@@ -60,8 +60,8 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     for row in EXPECTED_LINES {
         ensure!(written.contains(row), "{row:?} is missing in\n{written}");
     }
-    let node = end(broker)?;
-    let mut read = files(&node).with_context(|| format!("files of {}", writer.name()))?;
+    let node = stop(broker)?;
+    let mut dumped = dump_files(&node).with_context(|| format!("files of {}", writer.name()))?;
 
     let broker = node.start(reader)?;
     same(&written, &state_of(harness, &broker)?, "after the first exchange")?;
@@ -69,8 +69,8 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let second = compacted(&broker)?;
     ensure!(second > first, "the second compaction made no progress: it reached {second}, the first {first}");
     let written = state_of(harness, &broker)?;
-    let node = end(broker)?;
-    read += files(&node).with_context(|| format!("files of {}", reader.name()))?;
+    let node = stop(broker)?;
+    dumped += dump_files(&node).with_context(|| format!("files of {}", reader.name()))?;
 
     let broker = node.start(writer)?;
     same(&written, &state_of(harness, &broker)?, "after the second exchange")?;
@@ -80,7 +80,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     state_of(harness, &broker)?;
     broker.stop()?;
     Ok(format!(
-        "{} lines of group state match; compaction reached offsets {first}, {second}, {third}; dumped {read} files",
+        "{} lines of group state match; compaction reached offsets {first}, {second}, {third}; dumped {dumped} files",
         written.lines().count()
     ))
 }
@@ -213,7 +213,7 @@ fn compacted(broker: &Broker) -> Result<i64> {
             return Ok(active);
         }
         if since.left_of(TIMEOUT).is_none() {
-            bail!("compaction of {OFFSETS} timed out at {cleaned_offset:?}; the active segment starts at {active}");
+            bail!("compaction of {OFFSETS} timed out at offset {cleaned_offset:?}; it should reach {active}");
         }
         pause::short();
     }

@@ -1,4 +1,4 @@
-//! Hands the data directories of a whole cluster from one broker implementation to the other, and back: topics,
+//! Hands the data directories of a three-node cluster from one broker implementation to the other, and back: topics,
 //! records, groups and ISRs are kept, and writes continue.
 
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let clean = name.contains("SIGTERM");
     // Always check Apache Kafka's files as if after a crash: `Cluster::end` kills two of Kafka's nodes even in a clean
     // shutdown.
-    let files = |kind: Kind, nodes: &[Node]| -> Result<usize> {
+    let check_files = |kind: Kind, nodes: &[Node]| -> Result<usize> {
         let clean = clean && kind == Kind::Ottla;
         nodes
             .iter()
@@ -40,21 +40,21 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     write_first(harness, &mut cluster)?;
     let written = state_of(harness, &cluster)?;
     let nodes = cluster.end(clean)?;
-    let mut read = files(writer, &nodes)?;
+    let mut files_read = check_files(writer, &nodes)?;
 
     let mut cluster = Cluster::start_on(reader, nodes)?;
     same(&written, &state_of(harness, &cluster)?, "after the first exchange")?;
     write_more(harness, &mut cluster)?;
     let written = state_of(harness, &cluster)?;
     let nodes = cluster.end(clean)?;
-    read += files(reader, &nodes)?;
+    files_read += check_files(reader, &nodes)?;
 
     let cluster = Cluster::start_on(writer, nodes)?;
     same(&written, &state_of(harness, &cluster)?, "after the second exchange")?;
     produce(&cluster, "wide", &["-p", "0"], "still\n")?;
     consume(&cluster, "classic", 1)?;
     cluster.end(clean)?;
-    Ok(format!("{} lines of cluster state matched, and {read} files were read", written.lines().count()))
+    Ok(format!("{} lines of cluster state matched, and {files_read} files were read", written.lines().count()))
 }
 
 /// Writes the initial data. It covers leader changes, a reassignment, every codec, an idempotent producer, and both
@@ -71,9 +71,14 @@ fn write_first(harness: &Harness, cluster: &mut Cluster) -> Result<()> {
         "rolls",
         &["--partitions", "1", "--config", "segment.bytes=1048576", "--config", "retention.ms=86400000"],
     )?;
-    for (at, codec) in ["none", "gzip", "snappy", "lz4", "zstd"].into_iter().enumerate() {
-        produce(cluster, "wide", &["-p", &at.to_string(), "-z", codec, "-K", "\t", "-H", "codec=x"], "k\tv\nl\tw\n")?;
-        produce(cluster, "narrow", &["-p", &(at % 3).to_string(), "-z", codec], "a\nb\nc\n")?;
+    for (index, codec) in ["none", "gzip", "snappy", "lz4", "zstd"].into_iter().enumerate() {
+        produce(
+            cluster,
+            "wide",
+            &["-p", &index.to_string(), "-z", codec, "-K", "\t", "-H", "codec=x"],
+            "k\tv\nl\tw\n",
+        )?;
+        produce(cluster, "narrow", &["-p", &(index % 3).to_string(), "-z", codec], "a\nb\nc\n")?;
     }
     produce(cluster, "single", &["-p", "1", "-X", "enable.idempotence=true"], "1\n2\n3\n")?;
     produce(cluster, "gone", &["-p", "0"], "x\n")?;
@@ -150,7 +155,7 @@ fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
     tool(harness, cluster, "org.apache.kafka.tools.LeaderElectionCommand", &elect)?;
     let mut lines = Vec::new();
     let [_, middle, _] = IDS;
-    let all = state::state(&harness.tools, &cluster.addresses(), middle)?;
+    let cluster_state = state::state(&harness.tools, &cluster.addresses(), middle)?;
     for options in
         [&["--list", "--type"][..], &["--describe", "--all-groups"], &["--describe", "--all-groups", "--state"]]
     {
@@ -158,7 +163,7 @@ fn state_of(harness: &Harness, cluster: &Cluster) -> Result<String> {
         lines.extend(output.lines().map(|line| format!("{options:?}: {}", collapse_spaces(line))));
     }
     // Normalize what may differ between equal states: ISR order, stale ELR entries, line order and broker addresses.
-    lines.extend(all.lines().map(|line| without_former_replicas(&sort_isr(line))));
+    lines.extend(cluster_state.lines().map(|line| without_former_replicas(&sort_isr(line))));
     lines.sort();
     let mut text = lines.join("\n");
     for node in cluster.nodes() {
@@ -191,14 +196,14 @@ fn create(harness: &Harness, cluster: &Cluster, topic: &str, options: &[&str]) -
     tool(harness, cluster, TOPICS, &[&["--create", "--topic", topic], options].concat())
 }
 
-/// Runs a member of the classic protocol that reads up to `count` records, commits and leaves.
+/// Runs a group member that uses the classic protocol. It reads up to `count` records, commits and leaves.
 fn consume(cluster: &Cluster, group: &str, count: u32) -> Result<()> {
     let args = ["-G", group, "-e", "-c", &count.to_string(), "-q", "-X", "auto.offset.reset=earliest", "wide"];
     programs::kcat(&cluster.addresses(), &args, b"")?.ok().with_context(|| format!("group {group}"))?;
     Ok(())
 }
 
-/// Runs a member of the consumer protocol (KIP-848).
+/// Runs a group member that uses the consumer protocol (KIP-848).
 fn consume_848(harness: &Harness, cluster: &Cluster, group: &str) -> Result<()> {
     let args = [
         ["--topic", "narrow"],
@@ -216,8 +221,8 @@ fn tool(harness: &Harness, cluster: &Cluster, main: &str, args: &[&str]) -> Resu
 
 fn output_of(harness: &Harness, cluster: &Cluster, main: &str, args: &[&str]) -> Result<String> {
     let addresses = cluster.addresses();
-    let words = [&["--bootstrap-server", &addresses], args].concat();
-    harness.tools.run(main, &words)?.ok().with_context(|| format!("{main} {args:?} of {}", cluster.kind().name()))
+    let all_args = [&["--bootstrap-server", &addresses], args].concat();
+    harness.tools.run(main, &all_args)?.ok().with_context(|| format!("{main} {args:?} on {}", cluster.kind().name()))
 }
 
 fn produce(cluster: &Cluster, topic: &str, options: &[&str], input: &str) -> Result<()> {

@@ -29,16 +29,16 @@ const RETRIABLE: [i16; 3] = [14, 15, 16];
 pub fn run(harness: &Harness, name: &str) -> Result<String> {
     let (writer, reader) = writer_and_reader(name);
     let clean = name.contains("SIGTERM");
-    let end = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
+    let stop = |broker: Broker| if clean { broker.stop() } else { Ok(broker.kill()) };
     let layout =
         Layout::default().with("offsets.topic.num.partitions", "1").with("transaction.state.log.num.partitions", "2");
-    let files = |node: &Node| {
+    let check_files = |node: &Node| {
         let log_dirs = node.log_dirs();
         let log_dir = log_dirs.first().context("no log directory")?;
-        let aborted = size(&log_dir.join(format!("{TOPIC}-0")), "txnindex")?;
-        ensure!(aborted > 0, "the transaction index of {TOPIC}-0 lists no aborted transaction");
-        let snapshot = size(&log_dir.join(format!("{TOPIC}-0")), "snapshot")?;
-        ensure!(snapshot > 0 || !clean, "{TOPIC}-0 has no producer snapshot after a clean shutdown");
+        let index_bytes = size(&log_dir.join(format!("{TOPIC}-0")), "txnindex")?;
+        ensure!(index_bytes > 0, "the transaction index of {TOPIC}-0 lists no aborted transaction");
+        let snapshot_bytes = size(&log_dir.join(format!("{TOPIC}-0")), "snapshot")?;
+        ensure!(snapshot_bytes > 0 || !clean, "{TOPIC}-0 has no producer snapshot after a clean shutdown");
         dump::dump(&harness.tools, &log_dirs, clean)
     };
 
@@ -50,8 +50,8 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
         ensure!(written.contains(row), "{row:?} is missing in\n{written}");
     }
     ensure!(values(&written) == ["committed-0"], "only committed-0 should be committed in\n{written}");
-    let node = end(broker)?;
-    let mut read = files(&node).with_context(|| format!("files of {}", writer.name()))?;
+    let node = stop(broker)?;
+    let mut files_read = check_files(&node).with_context(|| format!("files of {}", writer.name()))?;
 
     let broker = node.start(reader)?;
     same(&written, &state(&broker)?, "after the first exchange")?;
@@ -62,8 +62,8 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     );
     let mut open = write(&broker, 1)?;
     let written = state(&broker)?;
-    let node = end(broker)?;
-    read += files(&node).with_context(|| format!("files of {}", reader.name()))?;
+    let node = stop(broker)?;
+    files_read += check_files(&node).with_context(|| format!("files of {}", reader.name()))?;
 
     let broker = node.start(writer)?;
     same(&written, &state(&broker)?, "after the second exchange")?;
@@ -73,7 +73,7 @@ pub fn run(harness: &Harness, name: &str) -> Result<String> {
     ensure!(values(&last) == expected, "wrong committed records after the last commit: {:?}", values(&last));
     ensure!(last.contains("group-open: 21 error 0"), "the pending offset is not committed in\n{last}");
     broker.stop()?;
-    Ok(format!("compared {} lines of state, read {read} files", written.lines().count()))
+    Ok(format!("compared {} lines of state, read {files_read} files", written.lines().count()))
 }
 
 /// Writes a committed, an aborted and an open transaction, each of which includes an offset commit. Returns the

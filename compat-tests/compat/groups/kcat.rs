@@ -38,10 +38,10 @@ fn share(harness: &Harness, name: &str) -> Result<String> {
         until(
             "both members read records",
             || {
-                let (mine, other) = (first.read()?.len(), second.read()?.len());
+                let (first_before, second_before) = (first.read()?.len(), second.read()?.len());
                 written.produce(&target.address, &topic)?;
                 wait_until_read(&both, &written)?;
-                Ok(first.read()?.len() > mine && second.read()?.len() > other)
+                Ok(first.read()?.len() > first_before && second.read()?.len() > second_before)
             },
             || format!("{} records read by the second member", second.read().map_or(0, |read| read.len())),
         )?;
@@ -59,7 +59,7 @@ fn share(harness: &Harness, name: &str) -> Result<String> {
     })
 }
 
-/// Waits until these members have read all records.
+/// Waits until every record has been read by one of these members.
 fn wait_until_read(members: &[&Member], written: &Written) -> Result<()> {
     let read = || members.iter().map(|member| member.read()).collect::<Result<Vec<_>>>().map(|all| all.concat());
     let all = || Ok(read()?.into_iter().collect::<BTreeSet<_>>() == written.values);

@@ -20,7 +20,7 @@ pub struct Member {
     output: PathBuf,
 }
 
-/// The partitions that a member owns, and its number of assignments and revocations.
+/// The partitions that a member owns, and how many assignment and revocation events it has reported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OwnedPartitions {
     pub now: BTreeSet<i32>,
@@ -51,8 +51,8 @@ impl Member {
     ) -> Result<Self> {
         let config = dir.join(format!("{name}.properties"));
         // Set the heartbeat interval only for the classic protocol. In the consumer protocol, the broker sets it.
-        let classic = if args.contains(&"classic") { "heartbeat.interval.ms=500\n" } else { "" };
-        std::fs::write(&config, format!("{classic}metadata.max.age.ms=2000\nreconnect.backoff.max.ms=100\n"))?;
+        let heartbeat = if args.contains(&"classic") { "heartbeat.interval.ms=500\n" } else { "" };
+        std::fs::write(&config, format!("{heartbeat}metadata.max.age.ms=2000\nreconnect.backoff.max.ms=100\n"))?;
         let mut java = jars::ensure()?.java(96, "ERROR");
         java.arg("org.apache.kafka.tools.VerifiableConsumer")
             .args(["--bootstrap-server", address, "--topic", topic, "--group-id", group])
@@ -66,7 +66,7 @@ impl Member {
     /// Sends SIGTERM: the member commits, and leaves the group if it is dynamic.
     ///
     /// # Errors
-    /// The process does not end, or has an unexpected exit status.
+    /// The process does not exit in time, or has an unexpected exit status.
     pub fn stop(&self) -> Result<()> {
         let status = self.process.terminate(STOP_TIMEOUT)?;
         ensure!(status.code() == Some(143), "{} ended with {status}:\n{}", self.name, self.process.log_tail());
@@ -79,7 +79,7 @@ impl Member {
     }
 
     /// # Errors
-    /// The process has ended by itself.
+    /// The process has exited unexpectedly.
     pub fn owned(&self) -> Result<OwnedPartitions> {
         self.process.ensure_running()?;
         let mut owned = OwnedPartitions::default();

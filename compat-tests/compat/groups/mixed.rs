@@ -33,10 +33,10 @@ fn migrate(harness: &Harness, name: &str) -> Result<String> {
     harness.with_broker("groups", layout(), |target| {
         let mut connection = Connection::open(&target.address)?;
         admin::create(&mut connection, &topic, PARTITIONS)?;
-        let start = |name, words: &[&str]| Member::start(name, &target.address, &folder, &topic, &topic, words);
+        let start = |name, args: &[&str]| Member::start(name, &target.address, &folder, &topic, &topic, args);
         let classic = |name| {
-            let words = ["--group-protocol", "classic", "--assignment-strategy", assignor, "--session-timeout", "6000"];
-            start(name, &words)
+            let args = ["--group-protocol", "classic", "--assignment-strategy", assignor, "--session-timeout", "6000"];
+            start(name, &args)
         };
         let consumer = |name| start(name, &["--group-protocol", "consumer"]);
         let mut migration = Migration { connection, topic: &topic, written: 0 };
@@ -81,7 +81,7 @@ impl Migration<'_> {
     /// and that new records are read.
     fn check_assignment(&mut self, what: &str, kind: &str, members: &[&Member]) -> Result<()> {
         let all: Vec<i32> = (0..PARTITIONS).collect();
-        let holds = || -> Result<bool> {
+        let is_assigned = || -> Result<bool> {
             let mut owned = Vec::new();
             for member in members {
                 let partitions = member.owned()?.now;
@@ -93,7 +93,7 @@ impl Migration<'_> {
             owned.sort_unstable();
             Ok(owned == all)
         };
-        until(what, holds, || {
+        until(what, is_assigned, || {
             format!("{:?}", members.iter().map(|it| it.owned().map(|it| it.now)).collect::<Vec<_>>())
         })?;
         let request = ListGroupsRequest::default();
@@ -105,14 +105,14 @@ impl Migration<'_> {
         until(
             what,
             || {
-                let mut ends = BTreeMap::new();
+                let mut last_read = BTreeMap::new();
                 for (part, _, last) in members.iter().map(|it| it.read()).collect::<Result<Vec<_>>>()?.concat() {
-                    let end = ends.entry(part).or_insert(0);
-                    *end = last.max(*end);
+                    let highest = last_read.entry(part).or_insert(0);
+                    *highest = last.max(*highest);
                 }
-                Ok(all.iter().all(|part| ends.get(part) == Some(&(end - 1))))
+                Ok(all.iter().all(|part| last_read.get(part) == Some(&(end - 1))))
             },
-            || "records that no member has read".to_owned(),
+            || "some new records have not been read".to_owned(),
         )
     }
 

@@ -28,42 +28,42 @@ impl OffsetMonitor {
     pub fn start(address: &str, group: &str) -> Result<Self> {
         let mut connection = Connection::open(address)?;
         let (stopped, last) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Committed::new())));
-        let (end, seen, group) = (Arc::clone(&stopped), Arc::clone(&last), group.to_owned());
-        let polls = std::thread::spawn(move || {
+        let (stop_flag, shared_last, group) = (Arc::clone(&stopped), Arc::clone(&last), group.to_owned());
+        let thread = std::thread::spawn(move || {
             let mut polls = 0;
-            while !end.load(Ordering::Relaxed) {
-                if let Some(now) = committed(&mut connection, &group)? {
+            while !stop_flag.load(Ordering::Relaxed) {
+                if let Some(current) = committed(&mut connection, &group)? {
                     polls += 1;
-                    let mut last = seen.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut last = shared_last.lock().unwrap_or_else(PoisonError::into_inner);
                     for (partition, before) in last.iter() {
-                        let offset = now.get(partition);
+                        let offset = current.get(partition);
                         ensure!(
                             offset >= Some(before),
                             "partition {partition}: the committed offset went back from {before} to {offset:?}"
                         );
                     }
-                    *last = now;
+                    *last = current;
                 }
                 crate::pause::short();
             }
             Ok(polls)
         });
-        Ok(Self { stopped, last, polls: Some(polls) })
+        Ok(Self { stopped, last, polls: Some(thread) })
     }
 
-    /// Returns the offsets of the last poll.
+    /// Returns the offsets of the last successful poll.
     pub fn last(&self) -> Committed {
         self.last.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Stops the thread, and returns the number of polls.
+    /// Stops the thread, and returns the number of successful polls.
     ///
     /// # Errors
     /// An offset went back, or a request failed.
     pub fn finish(mut self) -> Result<usize> {
         self.stopped.store(true, Ordering::Relaxed);
-        let polls = self.polls.take().map(JoinHandle::join);
-        polls.unwrap_or(Ok(Ok(0))).map_err(|_| anyhow!("the monitor panicked"))?
+        let joined = self.polls.take().map(JoinHandle::join);
+        joined.unwrap_or(Ok(Ok(0))).map_err(|_| anyhow!("the monitor panicked"))?
     }
 }
 

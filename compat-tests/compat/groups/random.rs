@@ -63,10 +63,10 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
                 let member = Member::new(address, group, instance, rng, history);
                 let (no_failures, over) = (&no_failures, &over);
                 members.push(scope.spawn(move || {
-                    let ended = member.run(no_failures, over);
-                    // If this member failed, tell the other members to stop.
-                    over.fetch_or(ended.is_err(), Ordering::Relaxed);
-                    ended
+                    let result = member.run(no_failures, over);
+                    // If this member returned an error, tell the other members to stop.
+                    over.fetch_or(result.is_err(), Ordering::Relaxed);
+                    result
                 }));
             }
         }
@@ -90,15 +90,15 @@ fn run_groups(address: &str, seed: u64) -> Result<String> {
         );
         monitor.finish()?;
     }
-    let (mut joined, mut commits) = (0, 0);
+    let (mut generations, mut commits) = (0, 0);
     for history in &histories {
-        joined += history.generations();
+        generations += history.generations();
         commits += history.committed().values().sum::<i64>();
     }
-    Ok(format!("{GROUPS} groups went through {joined} generations and made {commits} commits"))
+    Ok(format!("{GROUPS} groups went through {generations} generations and made {commits} commits"))
 }
 
-/// Lets members fail at random for `FAILURE_TIME`. Then waits until each group is stable with all its members.
+/// Lets members simulate failures for `FAILURE_TIME`. Then waits until each group is stable with all its members.
 fn settle(
     address: &str,
     names: &[String],
@@ -112,11 +112,11 @@ fn settle(
     let mut connection = Connection::open(address)?;
     for (group, history) in names.iter().zip(histories) {
         let stable = ("Stable".to_owned(), MEMBERS);
-        let holds = || {
-            ensure!(!over.load(Ordering::Relaxed), "a member has failed");
+        let is_stable = || {
+            ensure!(!over.load(Ordering::Relaxed), "a member stopped with an error");
             Ok(describe(&mut connection, group)? == stable && history.active_members() == MEMBERS)
         };
-        until(&format!("{group} is stable"), holds, || {
+        until(&format!("{group} is stable"), is_stable, || {
             let described = Connection::open(address).and_then(|mut connection| describe(&mut connection, group));
             format!("{described:?}, {} with an assignment", history.active_members())
         })?;

@@ -92,14 +92,14 @@ impl GroupTest<'_> {
         // new assignment.
         let before = [&a, &s, &c].map(Member::owned).into_iter().collect::<Result<Vec<OwnedPartitions>>>()?;
         s.stop()?;
-        let gone = Stopwatch::start();
+        let since_stop = Stopwatch::start();
         let t = self.member("static-again", Some("instance"))?;
         wait_for_owners("the successor of the static member owns its partitions", &[&a, &t, &c])?;
         let after = [&a, &t, &c].map(Member::owned).into_iter().collect::<Result<Vec<OwnedPartitions>>>()?;
         let unaffected =
             |owned: &[OwnedPartitions]| [owned[0].clone(), owned[2].clone(), OwnedPartitions::only(&owned[1].now)];
-        // Skip the check if the successor was late: on a busy machine, a JVM may not start within the session timeout.
-        let in_time = gone.left_of(SESSION * 3 / 4).is_some();
+        // Skip the comparison if the successor was late: on a busy machine, a JVM may not start in time.
+        let in_time = since_stop.left_of(SESSION * 3 / 4).is_some();
         ensure!(
             !in_time || unaffected(&before) == unaffected(&after),
             "the return of a static member caused a rebalance: {before:?}, then {after:?}"
@@ -131,20 +131,20 @@ impl GroupTest<'_> {
     fn committed(&self, connection: &mut Connection, monitor: &OffsetMonitor) -> Result<BTreeMap<i32, i64>> {
         let mut ends = BTreeMap::new();
         let mut polls = 0;
-        let all = || {
+        let all_committed = || {
             // A commit may have failed during a rebalance, and VerifiableConsumer commits again only after it reads
             // more records. So produce a few from time to time.
             if polls % 200 == 0 {
                 let one = batch(std::iter::once(&b"one more"[..]), None, 1)?;
-                let all: Vec<(i32, &[u8])> = (0..PARTITIONS).map(|part| (part, one.as_slice())).collect();
-                connection.exchange(frames::produce(self.topic, -1, &all)?)?;
+                let batches: Vec<(i32, &[u8])> = (0..PARTITIONS).map(|part| (part, one.as_slice())).collect();
+                connection.exchange(frames::produce(self.topic, -1, &batches)?)?;
                 let offsets = admin::end_offsets(connection, self.topic, PARTITIONS)?;
                 ends = (0..).zip(offsets.into_iter().flatten()).collect();
             }
             polls += 1;
             Ok(monitor.last() == ends)
         };
-        until("the end offsets are committed", all, || format!("{:?}", monitor.last()))?;
+        until("the end offsets are committed", all_committed, || format!("{:?}", monitor.last()))?;
         Ok(ends)
     }
 }
@@ -152,7 +152,7 @@ impl GroupTest<'_> {
 /// Waits until each partition has one owner, and each of these members owns some.
 fn wait_for_owners(what: &str, members: &[&Member]) -> Result<()> {
     let all: Vec<i32> = (0..PARTITIONS).collect();
-    let holds = || -> Result<bool> {
+    let all_assigned = || -> Result<bool> {
         let mut owned = Vec::new();
         for member in members {
             let partitions = member.owned()?.now;
@@ -164,11 +164,11 @@ fn wait_for_owners(what: &str, members: &[&Member]) -> Result<()> {
         owned.sort_unstable();
         Ok(owned == all)
     };
-    let seen = || {
+    let describe_owners = || {
         let owned = members.iter().map(|it| format!("{} {:?}", it.name, it.owned().map(|owned| owned.now)));
         owned.collect::<Vec<_>>().join(", ")
     };
-    until(what, holds, seen)
+    until(what, all_assigned, describe_owners)
 }
 
 /// Returns the number of records that were read more than once.

@@ -19,18 +19,18 @@ const NOT_IMPLEMENTED: &str = "specified version not supported by this message t
 /// Number of random messages per schema and version.
 const MESSAGES: usize = 24;
 
-/// Checks every request and response of every API that Apache Kafka advertises. A fault fails the check only if the
-/// broker under test serves that API version. Other faults are just listed.
+/// Checks every request and response of every API that Apache Kafka advertises. A codec bug fails the check only if the
+/// broker under test serves that API version. Other bugs are just listed.
 pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);
     let seed = seed()?;
     let mut rng = Rng::new(seed);
-    let (mut faults, mut others, mut absent) = (Vec::new(), BTreeSet::new(), Vec::new());
+    let (mut faults, mut unserved_faults, mut not_in_codec) = (Vec::new(), BTreeSet::new(), Vec::new());
     let mut messages = 0;
     for (number, (low, high)) in theirs {
         let Ok(key) = ApiKey::try_from(number) else {
-            absent.push(table::name(schemas, number)?.to_owned());
+            not_in_codec.push(table::name(schemas, number)?.to_owned());
             continue;
         };
         let known = key.valid_versions();
@@ -41,7 +41,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
                 continue;
             }
             if !(known.min..=known.max).contains(&version) {
-                absent.push(format!("{key:?} {version}"));
+                not_in_codec.push(format!("{key:?} {version}"));
                 continue;
             }
             for role in ["request", "response"] {
@@ -50,12 +50,12 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
                 let result = (0..MESSAGES).try_for_each(|_| check_message(schema, key, version, &mut rng));
                 let Err(fault) = result else { continue };
                 if format!("{fault:#}").contains(NOT_IMPLEMENTED) {
-                    absent.push(format!("{key:?} {version}"));
+                    not_in_codec.push(format!("{key:?} {version}"));
                     break;
                 }
                 match ours.get(&number).is_some_and(|(low, high)| (*low..=*high).contains(&version)) {
                     true => faults.push(format!("{key:?} {role} {version}: {fault:#}")),
-                    false => drop(others.insert(format!("{key:?} {role} {version}: {fault:#}"))),
+                    false => drop(unserved_faults.insert(format!("{key:?} {role} {version}: {fault:#}"))),
                 }
             }
         }
@@ -66,8 +66,8 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let list = |of: Vec<String>| if of.is_empty() { "none".to_owned() } else { of.join(", ") };
     Ok(format!(
         "checked {messages} messages, seed {seed}; not in the codec: {}; wrong in the codec, but not served: {}",
-        list(absent),
-        list(others.into_iter().collect())
+        list(not_in_codec),
+        list(unserved_faults.into_iter().collect())
     ))
 }
 
@@ -118,7 +118,7 @@ pub fn guards(harness: &Harness, _: &str) -> Result<String> {
     let ours = advertised(harness.judged()?)?;
     let seed = seed()?;
     let mut rng = Rng::new(seed);
-    let mut walked = BTreeSet::new();
+    let mut guarded_apis = BTreeSet::new();
     let requests = wire::request_shapes::ALL.iter().map(|(name, shape)| (format!("{name}Request"), shape));
     let responses = wire::response_shapes::ALL.iter().chain(wire::tool_response_shapes::ALL);
     let responses = responses.map(|(name, shape)| (format!("{name}Response"), shape));
@@ -126,7 +126,7 @@ pub fn guards(harness: &Harness, _: &str) -> Result<String> {
         let schema = schemas.get(&name).with_context(|| format!("Apache Kafka has no {name}"))?;
         let Some(key) = schema.key else { bail!("{name} has no API key") };
         if name.ends_with("Request") {
-            walked.insert(key);
+            guarded_apis.insert(key);
         }
         for version in schema.versions.min..=schema.versions.max {
             for _ in 0..MESSAGES {
@@ -146,9 +146,12 @@ pub fn guards(harness: &Harness, _: &str) -> Result<String> {
         }
     }
     if harness.judges_ottla() {
-        let missing: Vec<&i16> = ours.keys().filter(|key| !walked.contains(key)).collect();
+        let missing: Vec<&i16> = ours.keys().filter(|key| !guarded_apis.contains(key)).collect();
         ensure!(missing.is_empty(), "the APIs {missing:?} are advertised but missing from `request_shapes::ALL`");
     }
     let responses = wire::response_shapes::ALL.len() + wire::tool_response_shapes::ALL.len();
-    Ok(format!("checked the guards of {} request types and {responses} response types, seed {seed}", walked.len()))
+    Ok(format!(
+        "checked the guards of {} request types and {responses} response types, seed {seed}",
+        guarded_apis.len()
+    ))
 }

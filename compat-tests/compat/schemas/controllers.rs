@@ -31,7 +31,7 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
             None if is_listed => {}
             None => faults.push(format!("{name} {theirs:?} is not served")),
             Some(_) if is_listed => faults.push(format!("{name} is served, but listed as missing")),
-            // Accept a higher minimum version: no release of Apache Kafka with KRaft controllers uses the older ones.
+            // Accept a higher minimum version: no Apache Kafka release with KRaft uses the versions below it.
             Some((low, high)) if *low >= theirs.min && *high == theirs.max => {}
             Some((low, high)) => faults.push(format!("{name} has versions {low}-{high}, Apache Kafka has {theirs:?}")),
         }

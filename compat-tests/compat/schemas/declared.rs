@@ -6,10 +6,10 @@ use wire::schema as ours;
 use crate::compat::harness::Harness;
 use crate::schema::{Field, FieldType, Schema, Schemas, Versions, plain};
 
-/// A set of Ottla's declarations. If `complete` names a schema type, all of Kafka's schemas of that type must be
-/// declared.
+/// A set of Ottla's declarations.
 struct Set {
     layouts: &'static [ours::Layout],
+    /// A schema type, such as `metadata`. If set, `layouts` must cover all of Kafka's schemas of that type.
     complete: Option<&'static str>,
 }
 

@@ -67,7 +67,8 @@ const GROUP_DIFFERENCES: &[(&str, &str)] = &[(r"(?m)(^| )[A-Za-z0-9_-]{22}( |$)"
 /// Expected differences in the output of transaction commands: durations, and padding.
 const TRANSACTION_DIFFERENCES: &[(&str, &str)] = &[(r" +", " "), (r"([a-z] \t\d+ \tTIME \t)\d+", "${1}DURATION")];
 
-/// Differences between clusters: the active controller, its log end offset, the order of the ISR, and padding.
+/// Expected differences between clusters: the state of the quorum (leader, epochs, offsets, lag), the order of broker
+/// addresses, generated group ids, and padding.
 const CLUSTER_DIFFERENCES: &[(&str, &str)] = &[
     (r"(?m)^(LeaderId|LeaderEpoch|HighWatermark|MaxFollowerLag|MaxFollowerLagTimeMs): +\d+", "$1: NUMBER"),
     (r"(?m)^\d+(\s+\S+)\s+\d+\s+\d+\s+\S+\s+\S+\s+(Leader|Follower|Observer)", "NODE$1 $2"),
@@ -83,7 +84,7 @@ const HOUR_MS: i64 = 3_600_000;
 /// Time limit of the `await` and `ended` commands. It is long enough for a session to time out.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A broker, the tools that query it, and its running console consumers.
+/// Runs script commands against one broker or cluster, and tracks the console consumers that they start.
 pub struct ScriptRunner<'a> {
     tools: &'a Tools,
     target: &'a Target,
@@ -96,34 +97,34 @@ impl<'a> ScriptRunner<'a> {
         Self { tools, target, dir, members: Mutex::default() }
     }
 
-    /// Returns the output of a command, without the values that always differ.
+    /// Runs a command, and returns its normalized output. Output lines that match a pattern in `ignored` are dropped.
     ///
     /// # Errors
     /// The command cannot be run, or the broker has exited.
-    pub fn output(&self, line: &str, ignored: &[Regex]) -> Result<String> {
+    pub fn output(&self, script_line: &str, ignored: &[Regex]) -> Result<String> {
         // Fail early if the broker has exited, because the tools would retry for minutes.
         self.target.ensure_running()?;
-        let output = self.run(line).with_context(|| format!("`{line}`"))?;
+        let output = self.run(script_line).with_context(|| format!("`{script_line}`"))?;
         let text = format!("exit {}\n{}{}", output.status, output.stdout, output.stderr);
         let mut text = text.replace(&self.dir.display().to_string(), "FOLDER");
-        for (value, name) in &self.target.local {
-            text = text.replace(value.as_str(), name);
+        for (value, replacement) in &self.target.local {
+            text = text.replace(value.as_str(), replacement);
         }
         let is_cluster = self.target.cluster.is_some();
-        let is_any = |commands: &[&str]| commands.iter().any(|command| line.contains(command));
+        let is_any = |commands: &[&str]| commands.iter().any(|command| script_line.contains(command));
         let is_group_command = is_any(&["groups ", "--group", "ottla group "]);
         let is_transactions = is_any(&["transactions ", "ottla txn "]);
-        let is_acls = line.starts_with("acls ");
+        let is_acls = script_line.starts_with("acls ");
         let [everywhere, in_groups, in_transactions, in_clusters] = volatile()?;
         let more = in_groups.iter().filter(|_| is_group_command).chain(in_clusters.iter().filter(|_| is_cluster));
         let more = more.chain(in_transactions.iter().filter(|_| is_transactions));
-        for (pattern, name) in everywhere.iter().chain(more) {
-            text = pattern.replace_all(&text, *name).into_owned();
+        for (pattern, replacement) in everywhere.iter().chain(more) {
+            text = pattern.replace_all(&text, *replacement).into_owned();
         }
         let kept =
             text.lines().map(str::trim_end).filter(|it| !ignored.iter().any(|difference| difference.is_match(it)));
         let kept = kept.map(|it| {
-            if line.contains("log-dirs ") && it.starts_with('{') { sort_directories(it) } else { it.to_owned() }
+            if script_line.contains("log-dirs ") && it.starts_with('{') { sort_directories(it) } else { it.to_owned() }
         });
         let kept: Vec<String> = kept.collect();
         let kept = kept.iter().map(String::as_str);
@@ -284,7 +285,7 @@ type Patterns = Vec<(Regex, &'static str)>;
 fn volatile() -> Result<&'static [Patterns; 4]> {
     static PATTERNS: OnceLock<Result<[Patterns; 4], regex::Error>> = OnceLock::new();
     let read = |rows: &[(&str, &'static str)]| -> Result<Patterns, regex::Error> {
-        rows.iter().map(|(it, name)| Ok((Regex::new(it)?, *name))).collect()
+        rows.iter().map(|(it, replacement)| Ok((Regex::new(it)?, *replacement))).collect()
     };
     let patterns = PATTERNS.get_or_init(|| {
         Ok([read(VOLATILE)?, read(GROUP_DIFFERENCES)?, read(TRANSACTION_DIFFERENCES)?, read(CLUSTER_DIFFERENCES)?])

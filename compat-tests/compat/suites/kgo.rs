@@ -74,11 +74,11 @@ impl Suite for Kgo {
     fn run(&self, check_run: &CheckRun<'_>) -> Result<BTreeMap<String, Outcome>> {
         let mut command = Command::new(program()?);
         // Let Go's own timeout expire first, because it prints stack traces that show where the test hangs.
-        let limit = check_run.limit.saturating_sub(Duration::from_secs(1)).as_secs().max(1);
+        let timeout_secs = check_run.limit.saturating_sub(Duration::from_secs(1)).as_secs().max(1);
         let count = if TWICE.contains(&check_run.check) { "2" } else { "1" };
         command
             .args(["-test.run", &format!("^{}$", check_run.check), "-test.v", "-test.count", count])
-            .args(["-test.timeout", &format!("{limit}s")])
+            .args(["-test.timeout", &format!("{timeout_secs}s")])
             .env("KGO_SEEDS", check_run.address)
             .env("KGO_TEST_RF", check_run.brokers.to_string())
             .env("KGO_TEST_RECORDS", RECORDS)
@@ -99,7 +99,7 @@ fn outcome(output: &str, test: &str) -> Option<Outcome> {
     if output.contains("panic: ") {
         return Some(Outcome::Failed);
     }
-    let mut ends: BTreeMap<&str, Outcome> = BTreeMap::new();
+    let mut outcomes: BTreeMap<&str, Outcome> = BTreeMap::new();
     for line in output.lines().filter_map(|line| line.trim_start().strip_prefix("--- ")) {
         let Some((word, rest)) = line.split_once(": ") else { continue };
         let outcome = match word {
@@ -110,12 +110,12 @@ fn outcome(output: &str, test: &str) -> Option<Outcome> {
         };
         let name = rest.split_once(' ').map_or(rest, |(name, _)| name);
         // A later run replaces the outcome of an earlier one, unless the earlier one failed.
-        if ends.get(name) != Some(&Outcome::Failed) {
-            ends.insert(name, outcome);
+        if outcomes.get(name) != Some(&Outcome::Failed) {
+            outcomes.insert(name, outcome);
         }
     }
-    ends.get(test)?;
-    let any = |outcome| ends.values().any(|end| *end == outcome);
+    outcomes.get(test)?;
+    let any = |outcome| outcomes.values().any(|it| *it == outcome);
     Some(if any(Outcome::Failed) {
         Outcome::Failed
     } else if any(Outcome::Skipped) {

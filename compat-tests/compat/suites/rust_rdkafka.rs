@@ -88,35 +88,35 @@ fn programs() -> Result<PathBuf> {
 }
 
 fn build() -> Result<PathBuf> {
-    let dir = cached("suite-rust-rdkafka", &[("Cargo.toml", MANIFEST), ("fetch.rs", "")], |here| {
-        let metadata = run(cargo(&["metadata", "--format-version", "1"]), here)?;
+    let dir = cached("suite-rust-rdkafka", &[("Cargo.toml", MANIFEST), ("fetch.rs", "")], |build_dir| {
+        let metadata = run(cargo(&["metadata", "--format-version", "1"]), build_dir)?;
         let metadata: Value = serde_json::from_str(&metadata).context("cargo metadata printed no JSON")?;
         let packages = metadata.get("packages").and_then(Value::as_array).context("the metadata lists no packages")?;
         let rdkafka = packages.iter().find(|it| it["name"] == "rdkafka").context("no package rdkafka")?;
         let manifest = Path::new(rdkafka["manifest_path"].as_str().context("rdkafka has no manifest path")?);
         let mut copy = Command::new("cp");
         copy.arg("-R").arg(manifest.parent().context("the manifest has no parent directory")?).arg("crate");
-        run(copy, here)?;
+        run(copy, build_dir)?;
         let mut test = cargo(&["test", "--locked", "--no-run", "--test", "*", "--message-format", "json"]);
         // Use a separate target directory, not one inherited from the environment or a configuration file.
-        test.env("CARGO_TARGET_DIR", here.join("target"));
-        let messages = run(test, &here.join("crate"))?;
-        std::fs::create_dir(here.join("bin"))?;
+        test.env("CARGO_TARGET_DIR", build_dir.join("target"));
+        let messages = run(test, &build_dir.join("crate"))?;
+        std::fs::create_dir(build_dir.join("bin"))?;
         for message in messages.lines() {
             let message: Value = serde_json::from_str(message)?;
             if let (Some(program), Some(name)) = (message["executable"].as_str(), message["target"]["name"].as_str()) {
-                std::fs::copy(program, here.join("bin").join(name))?;
+                std::fs::copy(program, build_dir.join("bin").join(name))?;
             }
         }
-        std::fs::remove_dir_all(here.join("target"))?;
-        Ok(std::fs::remove_dir_all(here.join("crate"))?)
+        std::fs::remove_dir_all(build_dir.join("target"))?;
+        Ok(std::fs::remove_dir_all(build_dir.join("crate"))?)
     })?;
     Ok(dir.join("bin"))
 }
 
-fn cargo(words: &[&str]) -> Command {
+fn cargo(args: &[&str]) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(words).env_remove("CARGO_TARGET_DIR").env_remove("RUSTFLAGS");
+    cargo.args(args).env_remove("CARGO_TARGET_DIR").env_remove("RUSTFLAGS");
     cargo
 }
 

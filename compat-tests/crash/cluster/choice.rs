@@ -54,7 +54,7 @@ impl Act {
             .into_iter()
             .chain([Self::Cut, Self::Full, Self::Power, Self::Blackout])
             .find(|act| act.text() == text)
-            .with_context(|| format!("there is no act {text}"))
+            .with_context(|| format!("invalid value for --act: {text}"))
     }
 }
 
@@ -75,7 +75,7 @@ impl Target {
 
 impl Cluster<'_> {
     /// Waits until all replicas are in sync. Then selects the active controller, the node that leads the most or the
-    /// fewest partitions, or a random node.
+    /// fewest partitions, or a random node. Half of the time, a preferred leader election precedes the selection.
     pub fn choose(&mut self) -> Result<Target> {
         if self.rng.below(2) == 0 {
             self.elect_preferred_leaders()?;

@@ -43,6 +43,7 @@ enum Failure {
     Fault(anyhow::Error),
 }
 
+/// Looks up the leader and consumes from it, until the test is over and all records are read.
 fn with_leader(
     run: &TestRun,
     partition: i32,
@@ -54,7 +55,7 @@ fn with_leader(
     // mistaken for the leader.
     let (leader, epoch) = metadata_client.leader_and_epoch(TOPIC, partition).map_err(|_| Failure::LeaderChanged)?;
     let mut connection = Connection::open_with_timeout(&leader, TIMEOUT).map_err(|_| Failure::LeaderChanged)?;
-    let mut last = run.now();
+    let mut last_progress = run.now();
     loop {
         let next = i64::try_from(consumed.len()).map_err(|error| Failure::Fault(error.into()))?;
         let frame =
@@ -66,11 +67,11 @@ fn with_leader(
         let before = consumed.len();
         add_records(partition, consumed, &bytes).map_err(Failure::Fault)?;
         if consumed.len() > before {
-            last = run.now();
-            timeline.record(sent, last);
+            last_progress = run.now();
+            timeline.record(sent, last_progress);
         } else if run.is_over() && next >= high_watermark {
             return Ok(());
-        } else if run.now().saturating_sub(last) > LEADER_CHECK {
+        } else if run.now().saturating_sub(last_progress) > LEADER_CHECK {
             metadata_client.skip_node();
             return Err(Failure::LeaderChanged);
         }
@@ -78,7 +79,7 @@ fn with_leader(
     }
 }
 
-/// Returns the high watermark and the records, or `None` if the partition has another leader.
+/// Returns the high watermark and the records, or `None` if the response has a retriable error.
 fn fetched(mut response: Bytes) -> Result<Option<(i64, Bytes)>> {
     ResponseHeader::decode(&mut response, 1)?;
     let body = FetchResponse::decode(&mut response, frames::FETCH).context("cannot decode the Fetch response")?;

@@ -19,8 +19,8 @@ impl Figures {
         let line = |(name, all): (&String, &Vec<Duration>)| {
             let mut all = all.clone();
             all.sort();
-            let at = |part: usize| ms(all.get((all.len() - 1) * part / 10).copied().unwrap_or_default());
-            format!("{name:width$} {:>6} {:>9} {:>9} {:>9}", all.len(), at(5), at(9), at(10))
+            let decile = |tenths: usize| ms(all.get((all.len() - 1) * tenths / 10).copied().unwrap_or_default());
+            format!("{name:width$} {:>6} {:>9} {:>9} {:>9}", all.len(), decile(5), decile(9), decile(10))
         };
         std::iter::once(head).chain(self.0.iter().map(line)).collect()
     }

@@ -69,19 +69,19 @@ impl Cluster<'_> {
         let at = self.run.now();
         self.timelines.iter().for_each(|timeline| timeline.discard_before(at));
         disk.fill()?;
-        let removed = self.wait_without(id, at, &event)?;
+        let time_to_leave = self.wait_without(id, at, &event)?;
         let ended = self.nodes.process(id)?.wait(ENDS);
         let ended = ended.with_context(|| format!("{event}, but still runs after {} s", ENDS.as_secs()))?;
         ensure!(ended.code() == Some(1), "{event}, and exited with {ended} instead of status 1");
         let mut summary = format!("{event}:");
         summary += &self.measure_outage("full disk", &target, at)?;
-        summary += &format!(" in no ISR after {} ms;", ms(removed));
+        summary += &format!(" in no ISR after {} ms;", ms(time_to_leave));
         summary += &format!(" exited with {ended};");
         self.nodes.kill(id)?;
         self.disk.as_ref().context("no small disk is mounted")?.clear()?;
-        let (back, again) = self.restart(id)?;
-        self.figures.add("back in every ISR after a full disk", back);
-        self.figures.add("longest response gap while one comes back", again);
-        Ok(summary + &format!(" back in every ISR {} ms after its start with free space", ms(back)))
+        let (time_to_rejoin, longest_gap) = self.restart(id)?;
+        self.figures.add("back in every ISR after a full disk", time_to_rejoin);
+        self.figures.add("longest response gap while one comes back", longest_gap);
+        Ok(summary + &format!(" back in every ISR {} ms after restarting with free space", ms(time_to_rejoin)))
     }
 }

@@ -14,7 +14,7 @@ use crate::pause;
 use crate::raw::split_batches;
 
 impl Cluster<'_> {
-    /// Sends SIGKILL or SIGTERM to a selected node. Returns a description of the effects.
+    /// Chooses a node, stops it with SIGKILL or SIGTERM, and restarts it. Returns a description of the effects.
     pub fn kill_round(&mut self, act: Act) -> Result<String> {
         let target = self.choose()?;
         self.kill_chosen(&target, act)
@@ -37,26 +37,26 @@ impl Cluster<'_> {
             Act::Term => self.nodes.terminate(id)?,
             _ => self.nodes.kill(id)?,
         }
-        let ended = self.run.now().saturating_sub(at);
-        let removed = self.wait_without(id, at, &event)?;
+        let time_to_exit = self.run.now().saturating_sub(at);
+        let time_to_leave_isrs = self.wait_without(id, at, &event)?;
         let mut summary = format!("{event}:");
         if act == Act::Term {
-            summary += &format!(" ended after {} ms;", ms(ended));
-            self.figures.add("time from SIGTERM to exit", ended);
+            summary += &format!(" exited after {} ms;", ms(time_to_exit));
+            self.figures.add("time from SIGTERM to exit", time_to_exit);
         }
         summary += &self.measure_outage(signal, target, at)?;
-        summary += &format!(" in no ISR after {} ms;", ms(removed));
+        summary += &format!(" in no ISR after {} ms;", ms(time_to_leave_isrs));
         if act == Act::Torn {
             summary += &self.damage_logs(id)?;
         }
-        let (back, again) = self.restart(id)?;
-        self.figures.add(format!("back in every ISR after {signal}"), back);
-        self.figures.add("longest response gap while one comes back", again);
+        let (time_to_rejoin, longest_gap) = self.restart(id)?;
+        self.figures.add(format!("back in every ISR after {signal}"), time_to_rejoin);
+        self.figures.add("longest response gap while one comes back", longest_gap);
         Ok(summary
             + &format!(
                 " back in every ISR {} ms after its start, longest response gap then {} ms",
-                ms(back),
-                ms(again)
+                ms(time_to_rejoin),
+                ms(longest_gap)
             ))
     }
 
@@ -70,14 +70,14 @@ impl Cluster<'_> {
     }
 
     /// Measures how long clients had to wait after a node failed, separately for the partitions that it led and those
-    /// that it followed. Returns a description.
+    /// that it followed. Returns the longest waits for each kind of request, formatted as `<led>/<followed> ms`.
     pub fn measure_outage(&mut self, signal: &str, target: &Target, at: Duration) -> Result<String> {
         pause::until(Stopwatch::start(), Duration::from_millis(200 + self.rng.below(800)));
         let until = self.run.now();
         let mut summary = String::new();
-        for what in [RequestKind::Produce, RequestKind::Commit, RequestKind::Read] {
+        for kind in [RequestKind::Produce, RequestKind::Commit, RequestKind::Read] {
             let mut worst = [Duration::ZERO; 2];
-            for timeline in self.timelines.iter().filter(|timeline| timeline.kind == what) {
+            for timeline in self.timelines.iter().filter(|timeline| timeline.kind == kind) {
                 let led = target.leads(timeline.topic, timeline.partition);
                 let gap = timeline.longest_gap(at, until);
                 // During a controlled shutdown, a node still responds for a while, so measure the outage as the longest
@@ -86,14 +86,14 @@ impl Cluster<'_> {
                     "SIGTERM" => gap,
                     _ => timeline.first_response(at).unwrap_or(gap),
                 };
-                let how = if led { "led" } else { "followed" };
-                self.figures.add(format!("{signal} {} {how}", what.text()), took);
-                self.figures.add(format!("{signal} {} longest response gap", what.text()), gap);
+                let role = if led { "led" } else { "followed" };
+                self.figures.add(format!("{signal} {} {role}", kind.text()), took);
+                self.figures.add(format!("{signal} {} longest response gap", kind.text()), gap);
                 if let Some(worst) = worst.get_mut(usize::from(!led)) {
                     *worst = took.max(*worst);
                 }
             }
-            summary += &format!(" {} {}/{} ms,", what.text(), ms(worst[0]), ms(worst[1]));
+            summary += &format!(" {} {}/{} ms,", kind.text(), ms(worst[0]), ms(worst[1]));
         }
         Ok(summary)
     }
@@ -103,18 +103,18 @@ impl Cluster<'_> {
     pub fn restart(&mut self, id: i32) -> Result<(Duration, Duration)> {
         let from = self.run.now();
         self.nodes.spawn(id)?;
-        let back = self.wait_back_in_sync(id, from)?;
+        let time_to_rejoin = self.wait_back_in_sync(id, from)?;
         self.nodes.server(id)?.node.wait_until_ready(self.nodes.process(id)?)?;
-        Ok((back, self.longest_gap(from)))
+        Ok((time_to_rejoin, self.longest_gap(from)))
     }
 
     /// Waits until a node is in every ISR again. Returns the time since `from`.
     pub fn wait_back_in_sync(&self, id: i32, from: Duration) -> Result<Duration> {
         self.wait_until("the node is in every ISR again", id, |all| all.values().all(|it| it.in_sync.contains(&id)))
             .with_context(|| format!("after node {id} came back"))?;
-        let back = self.run.now().saturating_sub(from);
+        let time_to_rejoin = self.run.now().saturating_sub(from);
         self.nodes.check_health()?;
-        Ok(back)
+        Ok(time_to_rejoin)
     }
 
     /// Returns the longest that any client has gone without a response since `from`.
@@ -129,11 +129,11 @@ impl Cluster<'_> {
         let mut summary = String::new();
         for (topic, partitions) in super::TOPICS {
             let folder = log_dir.join(format!("{topic}-{}", self.rng.below(*partitions as u64)));
-            let what = match self.rng.below(2) {
+            let damage = match self.rng.below(2) {
                 0 => torn::tail(&folder, &mut self.rng)?.to_owned(),
                 _ => self.truncate_log(&folder)?,
             };
-            summary += &format!(" {what} at the end of {topic},");
+            summary += &format!(" {damage} at the end of {topic},");
         }
         Ok(summary)
     }
@@ -142,11 +142,11 @@ impl Cluster<'_> {
     fn truncate_log(&mut self, folder: &std::path::Path) -> Result<String> {
         let path = crate::kit::segments::segments(folder)?.pop_last().context("no segment")?.1;
         let bytes = std::fs::read(&path)?;
-        let whole: Vec<usize> = split_batches(&bytes).map(|batch| batch.bytes.len()).collect();
-        let gone = self.rng.index(whole.len().min(20) + 1);
-        let lost: usize = whole.iter().rev().take(gone).sum();
-        let lost = lost.saturating_sub(self.rng.index(50)).min(bytes.len());
-        std::fs::File::options().write(true).open(&path)?.set_len((bytes.len() - lost) as u64)?;
-        Ok(format!("{lost} bytes cut off"))
+        let batch_sizes: Vec<usize> = split_batches(&bytes).map(|batch| batch.bytes.len()).collect();
+        let lost_batches = self.rng.index(batch_sizes.len().min(20) + 1);
+        let lost_bytes: usize = batch_sizes.iter().rev().take(lost_batches).sum();
+        let lost_bytes = lost_bytes.saturating_sub(self.rng.index(50)).min(bytes.len());
+        std::fs::File::options().write(true).open(&path)?.set_len((bytes.len() - lost_bytes) as u64)?;
+        Ok(format!("{lost_bytes} bytes cut off"))
     }
 }

@@ -44,8 +44,8 @@ impl Links {
         let (sender, receiver) = sync_channel::<(Duration, Vec<u8>)>(MAX_IN_FLIGHT);
         thread::scope(|scope| {
             scope.spawn(move || {
-                for (arrives, bytes) in receiver {
-                    pause::until(self.since, arrives);
+                for (arrives_at, bytes) in receiver {
+                    pause::until(self.since, arrives_at);
                     if to.write_all(&bytes).is_err() {
                         break;
                     }
@@ -55,10 +55,10 @@ impl Links {
             });
             let mut buffer = [0; CHUNK];
             while let Ok(read @ 1..) = from.read(&mut buffer) {
-                let sent = self.send(direction, read);
-                pause::until(self.since, sent);
-                let Some(some) = buffer.get(..read) else { break };
-                if sender.send((sent + self.delay, some.to_vec())).is_err() {
+                let sent_at = self.send(direction, read);
+                pause::until(self.since, sent_at);
+                let Some(chunk) = buffer.get(..read) else { break };
+                if sender.send((sent_at + self.delay, chunk.to_vec())).is_err() {
                     break;
                 }
             }
@@ -66,12 +66,12 @@ impl Links {
         });
     }
 
-    /// Adds bytes to a link's queue. Returns the time at which the last of them will have been sent.
+    /// Reserves a link for this many bytes. Returns the time at which the last of them will have been sent.
     fn send(&self, direction: (i32, i32), bytes: usize) -> Duration {
         let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
         let until = busy.entry(direction).or_default();
-        let takes = Duration::from_secs(1).mul_f64(bytes as f64 / self.bytes_per_second as f64);
-        *until = (*until).max(self.since.elapsed()) + takes;
+        let transmission_time = Duration::from_secs(1).mul_f64(bytes as f64 / self.bytes_per_second as f64);
+        *until = (*until).max(self.since.elapsed()) + transmission_time;
         *until
     }
 }

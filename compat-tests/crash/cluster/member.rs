@@ -22,10 +22,10 @@ use crate::raw::{Connection, admin};
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Session timeout, longer than any injected outage.
 const SESSION_MS: i32 = 45_000;
-/// Retriable error codes: the request timed out, the coordinator is loading, unavailable or has moved, or too few
-/// replicas are in sync.
+/// Retriable error codes: the request timed out (7); the coordinator is loading, is unavailable or has moved (14 to
+/// 16); too few replicas are in sync (19, 20); or a disk failed (56).
 const RETRIABLE: [i16; 7] = [7, 14, 15, 16, 19, 20, 56];
-/// Error codes after which the member joins again.
+/// Error codes after which the member rejoins: ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID and REBALANCE_IN_PROGRESS.
 const REJOIN: [i16; 3] = [22, 25, 27];
 
 /// The only member of a group, and the offsets that it has committed.
@@ -83,8 +83,8 @@ impl Member {
         }
     }
 
-    /// Commits until the coordinator changes or the test is over. Returns a description of the fault if an acknowledged
-    /// commit is lost or the coordinator returns an unexpected error code.
+    /// Connects to the coordinator, and commits until the test is over or an error requires a new connection. Returns a
+    /// failure message if an acknowledged commit is lost or the coordinator returns an unexpected error code.
     fn with_coordinator(
         &mut self,
         run: &TestRun,
@@ -103,9 +103,9 @@ impl Member {
             if self.generation < 0 {
                 self.join(&mut connection)?;
             }
-            let sent = run.now();
+            let sent_at = run.now();
             match self.commit_next(&mut connection)? {
-                0 => timeline.record(sent, run.now()),
+                0 => timeline.record(sent_at, run.now()),
                 code if REJOIN.contains(&code) => self.generation = -1,
                 code if RETRIABLE.contains(&code) => bail!("OffsetCommit returned error {code}"),
                 code => return Ok(Some(format!("OffsetCommit returned error {code}"))),
@@ -128,8 +128,8 @@ impl Member {
         ensure!(response.error_code == 0, "OffsetFetch returned error {}", response.error_code);
         let part = response.topics.iter().flat_map(|topic| &topic.partitions).next().context("no partition")?;
         let committed = part.committed_offset.max(0);
-        let fits = part.error_code == 0 && (self.acknowledged..=self.sent).contains(&committed);
-        Ok((!fits).then(|| {
+        let is_expected = part.error_code == 0 && (self.acknowledged..=self.sent).contains(&committed);
+        Ok((!is_expected).then(|| {
             let (acknowledged, sent, code) = (self.acknowledged, self.sent, part.error_code);
             format!("OffsetFetch returned {committed} (error {code}); expected an offset from {acknowledged} to {sent}")
         }))

@@ -19,14 +19,15 @@ const SERVED: Duration = Duration::from_secs(60);
 /// A connection to one node, kept while that node responds.
 pub struct MetadataClient<'a> {
     run: &'a TestRun,
+    /// The index of the current node, modulo the number of nodes.
     at: usize,
     connection: Option<Connection>,
 }
 
 impl<'a> MetadataClient<'a> {
-    /// Creates a client. `number` selects the node that it contacts first.
-    pub fn new(run: &'a TestRun, number: usize) -> Self {
-        Self { run, at: number, connection: None }
+    /// Creates a client. `node_index` selects the node that it contacts first.
+    pub fn new(run: &'a TestRun, node_index: usize) -> Self {
+        Self { run, at: node_index, connection: None }
     }
 
     /// Sends a request to the current node.

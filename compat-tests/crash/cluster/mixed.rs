@@ -16,7 +16,8 @@ use crate::rng::Rng;
 /// acknowledged record exactly once.
 ///
 /// # Errors
-/// A broker does not start, is not unfenced, or does not come back into the ISR; records are lost, duplicated or moved.
+/// A broker does not start, is not unfenced, or does not come back into the ISR; a record is lost, duplicated or moved
+/// to a different offset.
 pub fn kill_each_broker(
     controller: Kind,
     brokers: &[Kind],
@@ -27,14 +28,14 @@ pub fn kill_each_broker(
     let mut nodes = Nodes::under(controller, brokers, release, dir, is_secure)?;
     let ids = nodes.ids();
     nodes.start(&ids)?;
-    let mut summary = Vec::new();
-    let sum = under_load(nodes, (None, BTreeMap::new()), rng, |cluster| {
+    let mut rounds = Vec::new();
+    let summary = under_load(nodes, (None, BTreeMap::new()), rng, |cluster| {
         cluster.wait_in_sync().context("before the first broker is killed")?;
         for (id, kind) in ids.iter().zip(brokers) {
             let killed = cluster.kill_node(*id, Act::Kill);
-            summary.push(killed.with_context(|| format!("in the round that kills broker {id} ({})", kind.name()))?);
+            rounds.push(killed.with_context(|| format!("in the round that kills broker {id} ({})", kind.name()))?);
         }
         Ok(())
     })?;
-    Ok(format!("{sum}; {}", summary.join("; ")))
+    Ok(format!("{summary}; {}", rounds.join("; ")))
 }

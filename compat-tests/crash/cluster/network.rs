@@ -20,7 +20,7 @@ pub struct Network {
     cut: Mutex<BTreeSet<(i32, i32)>>,
     healed: Condvar,
     processes: Mutex<BTreeMap<i32, u32>>,
-    /// Slow links, if the test simulates nodes that are far apart.
+    /// Slow links, if the test simulates nodes that are far apart. With them, a cut blocks only new connections.
     links: Option<Links>,
 }
 
@@ -92,8 +92,8 @@ impl Network {
         loop {
             let read = from.read(&mut buffer).unwrap_or_default();
             self.wait(between);
-            let Some(some) = buffer.get(..read).filter(|some| !some.is_empty()) else { break };
-            if to.write_all(some).is_err() {
+            let Some(bytes) = buffer.get(..read).filter(|bytes| !bytes.is_empty()) else { break };
+            if to.write_all(bytes).is_err() {
                 break;
             }
         }
@@ -113,11 +113,11 @@ impl Network {
         let row = table.lines().find(|line| line.contains(&ends)).context("the connection has ended")?;
         let socket = format!("socket:[{}]", row.split_whitespace().nth(9).context("the socket has no inode")?);
         let processes = lock(&self.processes).clone();
-        let has = |process: &u32| {
+        let owns_socket = |process: &u32| {
             let mut open = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
             open.any(|it| fs::read_link(it.path()).is_ok_and(|to| to.as_os_str() == socket.as_str()))
         };
-        let found = processes.iter().find(|(_, process)| has(process));
+        let found = processes.iter().find(|(_, process)| owns_socket(process));
         Ok(*found.context("the connection is not from a node")?.0)
     }
 }

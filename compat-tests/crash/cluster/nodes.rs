@@ -1,5 +1,5 @@
-//! Three brokers that can be killed, shut down, paused and restarted. They either run in combined mode or share a
-//! dedicated controller (Apache Kafka or Ottla).
+//! The brokers of a test cluster, which can be killed, shut down, paused and restarted. They either run in combined
+//! mode or share a dedicated controller (Apache Kafka or Ottla).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -73,13 +73,13 @@ impl Nodes {
     /// The same as for [`Nodes::new`].
     pub fn under(controller: Kind, brokers: &[Kind], release: Release, dir: &Path, is_secure: bool) -> Result<Self> {
         let keys = if is_secure { secure::between_nodes(&dir.join("certificates"))? } else { Vec::new() };
-        let (id, port) = (i32::try_from(brokers.len())? + 1, port::free()?);
+        let (controller_id, controller_port) = (i32::try_from(brokers.len())? + 1, port::free()?);
         let layout = |node_id, role: &str, listener: String| {
             let layout = Layout { node_id, quorum: Quorum::Static, release, ..Layout::default() }
                 .with("process.roles", role)
                 .with("listeners", &listener)
                 .with("advertised.listeners", &listener)
-                .with("controller.quorum.voters", &format!("{id}@127.0.0.1:{port}"));
+                .with("controller.quorum.voters", &format!("{controller_id}@127.0.0.1:{controller_port}"));
             let keys = keys.iter().filter(|(key, _)| role == "broker" || *key != "inter.broker.listener.name");
             with_keys(layout, &keys.map(|(key, value)| (*key, value.as_str())).collect::<Vec<_>>())
         };
@@ -92,7 +92,7 @@ impl Nodes {
             let node = Node::at(&dir.join(format!("node-{id}")), layout, port, port)?;
             anyhow::Ok(Server { id, kind, node, process: None })
         };
-        let controllers = vec![server(id, controller, "controller", "CONTROLLER", port)?];
+        let controllers = vec![server(controller_id, controller, "controller", "CONTROLLER", controller_port)?];
         let brokers = (1..).zip(brokers).map(|(id, kind)| server(id, *kind, "broker", "PLAINTEXT", port::free()?));
         Ok(Self { servers: brokers.collect::<Result<_>>()?, controllers, network: None })
     }
@@ -122,13 +122,13 @@ impl Nodes {
             let layout = Layout { node_id: id, quorum: Quorum::Static, ..Layout::default() };
             let layout = layout.with("controller.quorum.voters", &voters.join(","));
             let layout = match (&network, proxy_ports.iter().find(|(it, _)| *it == id)) {
-                (Some(network), Some((_, controllers))) if brokers_too => {
-                    let brokers = port::free()?;
+                (Some(network), Some((_, controller_proxy_port))) if brokers_too => {
+                    let broker_port = port::free()?;
                     with_proxies(
                         layout,
-                        (port, brokers, controller_port),
-                        network.proxy_port(id, brokers)?,
-                        *controllers,
+                        (port, broker_port, controller_port),
+                        network.proxy_port(id, broker_port)?,
+                        *controller_proxy_port,
                     )
                 }
                 _ => layout,
@@ -264,14 +264,14 @@ impl Nodes {
 
 /// Adds the default settings of a three-node test cluster, and `keys`, which override the defaults.
 fn with_keys(layout: Layout, keys: &[(&str, &str)]) -> Layout {
-    let usual = [
+    let defaults = [
         ("default.replication.factor", "3"),
         ("min.insync.replicas", "2"),
         ("auto.create.topics.enable", "false"),
         ("offsets.topic.replication.factor", "3"),
     ];
-    let usual = usual.iter().filter(|(key, _)| keys.iter().all(|(other, _)| other != key));
-    usual.chain(keys).fold(layout, |layout, (key, value)| layout.with(key, value))
+    let defaults = defaults.iter().filter(|(key, _)| keys.iter().all(|(other, _)| other != key));
+    defaults.chain(keys).fold(layout, |layout, (key, value)| layout.with(key, value))
 }
 
 fn spawn_server(server: &Server, network: Option<&Network>) -> Result<Process> {
@@ -287,7 +287,7 @@ fn spawn_server(server: &Server, network: Option<&Network>) -> Result<Process> {
 fn with_proxies(
     layout: Layout,
     (clients, brokers, controllers): (u16, u16, u16),
-    proxy_port: u16,
+    brokers_proxy_port: u16,
     controllers_proxy_port: u16,
 ) -> Layout {
     let list = |clients: u16, brokers: u16, controllers: u16| {
@@ -295,7 +295,7 @@ fn with_proxies(
     };
     layout
         .with("listeners", &list(clients, brokers, controllers))
-        .with("advertised.listeners", &list(clients, proxy_port, controllers_proxy_port))
+        .with("advertised.listeners", &list(clients, brokers_proxy_port, controllers_proxy_port))
         .with("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT")
         .with("inter.broker.listener.name", "BROKER")
 }

@@ -73,10 +73,10 @@ impl Cluster<'_> {
         let mut summary = String::new();
         if self.rng.below(3) == 0 {
             let ids = self.nodes.ids();
-            let another = *ids.get(self.rng.index(ids.len())).context("no nodes")?;
-            self.nodes.terminate(another)?;
-            self.restart(another)?;
-            summary = format!("{another} was restarted; ");
+            let restarted = *ids.get(self.rng.index(ids.len())).context("no nodes")?;
+            self.nodes.terminate(restarted)?;
+            self.restart(restarted)?;
+            summary = format!("{restarted} was restarted; ");
         }
         let target = self.choose()?;
         let id = target.id;
@@ -100,17 +100,18 @@ impl Cluster<'_> {
         }
         self.restore(id)?;
         let from = self.run.now();
-        let (_, again) = self.restart(id)?;
-        // After a brief outage the node may never have left the ISRs, so also wait until every client gets responses.
+        let (_, longest_gap) = self.restart(id)?;
+        // `restart` waits for the node to be in every ISR, but after a brief outage it may never have left them.
+        // `wait_in_sync` also waits until every client gets responses.
         self.wait_in_sync().with_context(|| format!("after the {event}"))?;
         let back = self.run.now().saturating_sub(from);
         self.figures.add("back in every ISR after a power cut", back);
-        self.figures.add("longest response gap while one comes back", again);
+        self.figures.add("longest response gap while one comes back", longest_gap);
         Ok(summary
             + &format!(
                 " back in every ISR {} ms after its start, longest response gap then {} ms",
                 ms(back),
-                ms(again)
+                ms(longest_gap)
             ))
     }
 
@@ -124,21 +125,21 @@ impl Cluster<'_> {
         state::create(&mut connection, &topic, 1)?;
         admin::alter(&mut connection, &topic, &[(KEY, &value)])?;
         let ids = self.nodes.ids();
-        let mut left = ids.clone();
+        let mut still_powered = ids.clone();
         let mut summary = "power cut of all nodes".to_owned();
         if self.rng.below(2) == 0 {
             // Cut the power of the active controller first. When the other nodes lose power, they may be electing a
             // leader, or may already have written records that the old controller lacks.
-            left.retain(|id| *id != controller);
+            still_powered.retain(|id| *id != controller);
             self.nodes.cut_power(controller, self.disks.get(&controller).context("no disk")?)?;
             let later = Duration::from_millis(self.rng.below(1500));
             pause::until(Stopwatch::start(), later);
             summary += &format!(", starting with the active controller {} ms before the others", ms(later));
         }
-        for id in &left {
+        for id in &still_powered {
             self.nodes.process(*id)?.pause();
         }
-        for id in &left {
+        for id in &still_powered {
             self.nodes.cut_power(*id, self.disks.get(id).context("no disk")?)?;
         }
         let from = self.run.now();
@@ -154,7 +155,7 @@ impl Cluster<'_> {
         let found = admin::config(&mut connection, &topic, KEY)?;
         ensure!(found == value, "{KEY} of {topic} was set to {value} and is {found}");
         admin::delete(&mut connection, &topic)?;
-        Ok(format!("{summary}: all available {} ms after their start", ms(back)))
+        Ok(format!("{summary}: all partitions available {} ms after the nodes were restarted", ms(back)))
     }
 
     fn restore(&mut self, id: i32) -> Result<()> {

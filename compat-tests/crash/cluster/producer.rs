@@ -17,7 +17,7 @@ use crate::rng::Rng;
 
 /// Like `request.timeout.ms`, but shorter, so that the producer soon gives up on a paused leader.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Error codes that are retried: the leader has changed, too few replicas are in sync, or the request has timed out.
+/// Error codes that are retried, such as those for a leader change, too few in-sync replicas or a timeout.
 const RETRIABLE: [i16; 10] = [3, 5, 6, 7, 8, 19, 20, 56, 74, 75];
 
 /// Produces until [`TestRun::no_more_records`] is called, then waits for the outstanding acknowledgements.
@@ -26,8 +26,8 @@ pub fn run(run: &TestRun, load: &mut Load, timeline: &Timeline, mut rng: Rng) {
     while run.wants_records() || load.pending() > 0 {
         let before = load.acknowledged();
         // Retry after an error. Only an unexpected error code, which is recorded in `load.fault`, fails the test.
-        let ended = with_leader(run, load, timeline, &mut rng, &mut metadata_client);
-        if ended.is_err() && load.acknowledged() == before {
+        let result = with_leader(run, load, timeline, &mut rng, &mut metadata_client);
+        if result.is_err() && load.acknowledged() == before {
             metadata_client.skip_node();
         }
         if load.fault.is_some() || run.is_over() {
@@ -48,19 +48,19 @@ fn with_leader(
     metadata_client: &mut MetadataClient<'_>,
 ) -> Result<()> {
     let mut connection = Connection::open_with_timeout(&metadata_client.leader(TOPIC, load.partition)?, TIMEOUT)?;
-    let mut sent = VecDeque::new();
+    let mut send_times = VecDeque::new();
     // Each iteration sends batches, reads one response, and then pauses to leave CPU time for the nodes on the same
     // machine.
     loop {
         let burst = 1 + rng.index(IN_FLIGHT);
-        while sent.len() < burst && (sent.len() < load.pending() || run.wants_records()) {
+        while send_times.len() < burst && (send_times.len() < load.pending() || run.wants_records()) {
             let partition = load.partition;
-            let batch = load.batch(sent.len(), rng)?;
+            let batch = load.batch(send_times.len(), rng)?;
             let mut frame = frames::produce(TOPIC, -1, &[(partition, batch)])?;
-            sent.push_back(run.now());
+            send_times.push_back(run.now());
             connection.send(&mut frame)?;
         }
-        let Some(at) = sent.pop_front() else { return Ok(()) };
+        let Some(at) = send_times.pop_front() else { return Ok(()) };
         let (_, parts) = frames::decode_produce(connection.receive()?)?;
         let (_, code, offset) = parts.first().copied().context("the Produce response has no partition")?;
         if RETRIABLE.contains(&code) {

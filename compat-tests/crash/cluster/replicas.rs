@@ -39,9 +39,9 @@ pub fn log(folder: &Path) -> Result<Vec<u8>> {
 }
 
 fn compare_logs(one: &[u8], other: &[u8]) -> Result<()> {
-    let (mut ours, mut theirs) = (split_batches(one), split_batches(other));
+    let (mut one_batches, mut other_batches) = (split_batches(one), split_batches(other));
     loop {
-        match (ours.next(), theirs.next()) {
+        match (one_batches.next(), other_batches.next()) {
             (Some(a), Some(b)) => ensure!(
                 a.bytes == b.bytes,
                 "the batches differ: offset {} with {} records in epoch {}, and offset {} with {} records in epoch {}",
@@ -77,8 +77,8 @@ mod tests {
 
     #[test]
     fn different_missing_and_torn_batches_are_detected() {
-        let of = |values: &[&str]| batch(values.iter().map(|it| it.as_bytes()), None, 1).unwrap();
-        let (a, b) = (of(&["a"]), of(&["b"]));
+        let batch_of = |values: &[&str]| batch(values.iter().map(|it| it.as_bytes()), None, 1).unwrap();
+        let (a, b) = (batch_of(&["a"]), batch_of(&["b"]));
         let two = [&a[..], &b].concat();
         assert!(compare_logs(&two, &two).is_ok());
         assert!(compare_logs(&two, &[&a[..], &a].concat()).is_err());

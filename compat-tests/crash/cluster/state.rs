@@ -59,11 +59,11 @@ pub fn active_controller(connection: &mut Connection) -> Result<i32> {
 /// # Errors
 /// The request is rejected.
 pub fn create(connection: &mut Connection, topic: &str, partitions: i32) -> Result<()> {
-    let wanted = CreatableTopic::default()
+    let new_topic = CreatableTopic::default()
         .with_name(admin::name(topic))
         .with_num_partitions(partitions)
         .with_replication_factor(-1);
-    let request = CreateTopicsRequest::default().with_topics(vec![wanted]).with_timeout_ms(30_000);
+    let request = CreateTopicsRequest::default().with_topics(vec![new_topic]).with_timeout_ms(30_000);
     let response = connection.call(5, &request)?;
     let code = response.topics.first().context("no topic in the response")?.error_code;
     ensure!(code == 0 || code == 36, "CreateTopics returned error {code} for {topic}");

@@ -1,4 +1,4 @@
-//! State that all clients of a test share: clock, addresses, the faults that they have found, and the signals to stop.
+//! State that all clients of a test share: clock, addresses, stop signals, and any incorrect behaviour observed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};

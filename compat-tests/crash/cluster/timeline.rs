@@ -49,16 +49,17 @@ impl Timeline {
         self.exchanges().push(Exchange { sent, received });
     }
 
-    /// Returns how long after `at` the first response arrived, or `None` if none has yet. Ignores requests sent before
-    /// `at`.
-    pub fn first_response(&self, at: Duration) -> Option<Duration> {
+    /// Returns the time from `start` to the first response, or `None` if none has arrived yet. Ignores requests sent
+    /// before `start`.
+    pub fn first_response(&self, start: Duration) -> Option<Duration> {
         let exchanges = self.exchanges();
-        let first = exchanges.iter().filter(|exchange| exchange.sent >= at).map(|exchange| exchange.received).min()?;
-        Some(first.saturating_sub(at))
+        let first =
+            exchanges.iter().filter(|exchange| exchange.sent >= start).map(|exchange| exchange.received).min()?;
+        Some(first.saturating_sub(start))
     }
 
-    /// Returns the longest time without a response in `from..to`. A gap that extends past `to` counts up to the next
-    /// response, if one has arrived.
+    /// Returns the longest time without a response in `from..to`. A gap that extends past `to` is measured until the
+    /// next response, if one has arrived.
     pub fn longest_gap(&self, from: Duration, to: Duration) -> Duration {
         let (mut last, mut longest) = (from, Duration::ZERO);
         for received in self.exchanges().iter().map(|exchange| exchange.received).filter(|received| *received >= from) {
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_requests_do_not_count_as_recovery_and_every_gap_is_measured() {
+    fn first_response_ignores_requests_in_flight_and_longest_gap_includes_unfinished_gaps() {
         let timeline = Timeline::new(RequestKind::Produce, "t", 0);
         for (sent, received) in [(0, 10), (90, 105), (106, 400), (401, 405), (500, 1200)] {
             timeline.record(ms(sent), ms(received));

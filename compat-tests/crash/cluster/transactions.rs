@@ -34,7 +34,8 @@ const PRODUCERS: usize = 6;
 const LIMIT: Duration = Duration::from_secs(60);
 /// Topics whose replicas are compared on all nodes at the end.
 const TOPICS: &[(&str, i32)] = &[(TOPIC, PARTITIONS), ("__transaction_state", 50)];
-/// Additional configuration of the nodes: coordinators check for timed-out transactions every second.
+/// Additional configuration of the nodes: coordinators check for timed-out transactions every second, and
+/// `__transaction_state` has three replicas.
 pub const KEYS: &[(&str, &str)] = &[
     ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
     ("transaction.state.log.replication.factor", "3"),
@@ -84,7 +85,7 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
         }
         ended
     })?;
-    // Read every partition again with new consumers. The test is over, so they stop at the end of the log.
+    // Read every partition again with new consumers. `run` has ended, so they stop at the end of the log.
     history.views.extend(views("a new consumer").map(|view| consumer::run(&run, view)));
     run.no_fault()?;
     for mut producer in producers {
@@ -107,7 +108,7 @@ pub fn run(cluster: &mut Cluster<'_>, inject: impl FnOnce(&mut Cluster<'_>) -> R
     ))
 }
 
-/// Waits until another `PRODUCERS` transactions have been committed.
+/// Waits until `commits` has grown by the number of producers.
 fn wait_for_commits(run: &TestRun, commits: &AtomicU64) -> Result<()> {
     let (since, before) = (Stopwatch::start(), commits.load(Ordering::Acquire));
     while commits.load(Ordering::Acquire) < before + PRODUCERS as u64 {

@@ -32,7 +32,7 @@ const CONFIGS: [(&str, &str); 2] = [("internal.segment.bytes", "49152"), ("min.i
 /// Runs rounds, each with its own topic.
 ///
 /// # Errors
-/// The follower's log differs from the leader's at the end.
+/// The follower has the wrong number of records at the end of a round.
 pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result<()> {
     let mut nodes = Nodes::new(plan.kind, dir, &[("offsets.topic.num.partitions", "1")])?;
     let mut disks = power::disks(&nodes, rng)?;
@@ -44,7 +44,7 @@ pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result
         wait_until(&nodes, &topic, "the first replica leads", |it| it.leader == CUT && it.in_sync.len() == 2)?;
         produce(&mut connection, &topic, -1, (1, 10))?;
         nodes.process(OTHER)?.pause();
-        let surplus = produce(&mut connection, &topic, 1, SURPLUS)?;
+        let old_end = produce(&mut connection, &topic, 1, SURPLUS)?;
         // Shut the leader down cleanly, so that it checkpoints its recovery point. The other node then becomes leader
         // without the surplus records.
         nodes.terminate(CUT)?;
@@ -55,17 +55,19 @@ pub fn run_rounds(plan: &Plan, dir: &Path, rounds: u64, rng: &mut Rng) -> Result
         let mut connection = Connection::open(&nodes.server(OTHER)?.node.address())?;
         // Wait before listing offsets: a new leader knows its high watermark only after its followers have fetched.
         admin::wait_served(&mut connection, &topic, 1)?;
-        let common = admin::end_offsets(&mut connection, &topic, 1)?.pop().flatten().context("no log end offset")?;
+        let truncated_end =
+            admin::end_offsets(&mut connection, &topic, 1)?.pop().flatten().context("no log end offset")?;
         let end = produce(&mut connection, &topic, -1, LATER)?;
         let log_dir = nodes.log_dir(CUT)?;
         write_some(&log_dir.join(format!("{topic}-0")), rng)?;
         let disk = disks.get_mut(&CUT).context("no disk")?;
         nodes.cut_power(CUT, disk)?;
-        let how = disk.text();
+        let file_system = disk.text();
         disk.restore(rng)?;
         let point = recovery_point(&log_dir, &topic)?;
         let summary = format!(
-            "{topic} was truncated from {surplus} to {common} and continued to {end}, then a power cut ({how}) left recovery point {point}"
+            "{topic} was truncated from offset {old_end} to {truncated_end} and grew to {end}, then a power cut \
+             ({file_system}) left recovery point {point}"
         );
         nodes.spawn(CUT)?;
         nodes.server(CUT)?.node.wait_until_ready(nodes.process(CUT)?)?;

@@ -32,19 +32,19 @@ impl Cluster<'_> {
         let from = self.run.now();
         self.nodes.process(id)?.resume();
         let back = self.wait_back_in_sync(id, from)?;
-        let again = self.longest_gap(from);
+        let gap = self.longest_gap(from);
         self.figures.add("back in every ISR after SIGCONT", back);
-        self.figures.add("longest response gap after SIGCONT", again);
+        self.figures.add("longest response gap after SIGCONT", gap);
         Ok(summary
-            + &format!(" back in every ISR {} ms after SIGCONT, longest response gap then {} ms", ms(back), ms(again)))
+            + &format!(" back in every ISR {} ms after SIGCONT, longest response gap then {} ms", ms(back), ms(gap)))
     }
 
     /// Kills two nodes. Fewer than `min.insync.replicas` replicas remain, so writes must not be acknowledged. Committed
     /// records must stay readable, and all clients must continue after the restart.
     pub fn two_round(&mut self) -> Result<String> {
         let target = self.choose_leader()?;
-        let left = target.id;
-        let others: Vec<i32> = self.nodes.ids().into_iter().filter(|id| *id != left).collect();
+        let alive = target.id;
+        let others: Vec<i32> = self.nodes.ids().into_iter().filter(|id| *id != alive).collect();
         for id in &others {
             self.nodes.kill(*id)?;
         }
@@ -52,22 +52,22 @@ impl Cluster<'_> {
         let acknowledged: Vec<u64> = self.progress.iter().map(|it| it.load(Ordering::Acquire)).collect();
         pause::until(Stopwatch::start(), OBSERVATION);
         for timeline in self.timelines.iter().filter(|timeline| timeline.kind != RequestKind::Read) {
-            let after = timeline.first_response(at);
+            let delay = timeline.first_response(at);
             let (what, topic, partition) = (timeline.kind.text(), timeline.topic, timeline.partition);
             ensure!(
-                after.is_none(),
-                "a {what} request for {topic}-{partition} succeeded {after:?} after two of three nodes were killed"
+                delay.is_none(),
+                "a {what} request for {topic}-{partition} succeeded {delay:?} after two of three nodes were killed"
             );
         }
-        let mut connection = Connection::open(&self.nodes.server(left)?.node.address())?;
+        let mut connection = Connection::open(&self.nodes.server(alive)?.node.address())?;
         let mut read = 0;
         for (partition, acknowledged) in (0..).zip(acknowledged) {
             if target.leads(TOPIC, partition) {
                 let found = verify::read(&mut connection, TOPIC, partition)
-                    .with_context(|| format!("cannot read {TOPIC}-{partition} from surviving node {left}"))?;
+                    .with_context(|| format!("cannot read {TOPIC}-{partition} from surviving node {alive}"))?;
                 ensure!(
                     found.len() as u64 >= acknowledged,
-                    "{TOPIC}-{partition} on node {left} has {} readable records, but {acknowledged} were acknowledged",
+                    "{TOPIC}-{partition} on node {alive} has {} readable records, but {acknowledged} were acknowledged",
                     found.len()
                 );
                 read += found.len();
@@ -81,7 +81,7 @@ impl Cluster<'_> {
         self.wait_in_sync().context("after restarting the two killed nodes")?;
         let back = self.run.now().saturating_sub(from);
         self.figures.add("all available after two came back", back);
-        let event = format!("SIGKILL of all but {left} ({})", target.role);
+        let event = format!("SIGKILL of all but {alive} ({})", target.role);
         Ok(format!(
             "{event}: nothing acknowledged, {read} records read; all available {} ms after both were restarted",
             ms(back)

@@ -1,5 +1,5 @@
-//! Creates, alters and deletes topics until the power is cut. Changes that the controller has acknowledged must be
-//! kept.
+//! Creates, alters and deletes topics until the power is cut. Changes that the controller has acknowledged must
+//! survive the power cut.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,6 +19,7 @@ const MOST: usize = 6;
 /// Expected topics, according to the controller's responses.
 #[derive(Debug, Default)]
 pub struct TopicChanges {
+    /// Number of create and alter requests so far. Makes each topic name and configuration value unique.
     count: u64,
     /// Existing topics, and the configuration value of each.
     topics: BTreeMap<String, u64>,
@@ -77,14 +78,14 @@ impl TopicChanges {
     /// A topic is lost, exists although it was deleted, or has the wrong configuration value.
     pub fn check(&mut self, connection: &mut Connection) -> Result<()> {
         if let Some(name) = self.pending.take() {
-            let was = self.topics.remove(&name);
+            let old_value = self.topics.remove(&name);
             self.deleted.retain(|it| *it != name);
             if admin::existing_topics(connection, &[&name])? == 1 {
                 let value = admin::config(connection, &name, KEY)?;
                 let value = value.parse::<u64>().unwrap_or_default();
                 ensure!(
-                    Some(value) == was || value == FIRST + self.count,
-                    "{KEY} of {name} is {value}, but should be the old value {was:?} or the requested value {}",
+                    Some(value) == old_value || value == FIRST + self.count,
+                    "{KEY} of {name} is {value}, but should be the old value {old_value:?} or the requested value {}",
                     FIRST + self.count
                 );
                 self.topics.insert(name, value);

@@ -11,7 +11,7 @@ use crate::bench::commits;
 use crate::pause;
 use crate::raw::{Connection, admin};
 
-/// A group without members that commits the offsets 1, 2, 3, ... for one partition.
+/// Commits the offsets 1, 2, 3, ... for one partition, using a group without members.
 #[derive(Debug)]
 pub struct Commits {
     topic: &'static str,

@@ -45,9 +45,9 @@ pub enum FileSystem {
 impl FileSystem {
     /// Returns the file systems for which mkfs is installed.
     pub fn all() -> Vec<Self> {
-        let is_there =
+        let has_mkfs =
             |it: &Self| Command::new(it.mkfs().0).arg("-V").output().is_ok_and(|output| output.status.success());
-        [Self::Ext4, Self::Xfs].into_iter().filter(is_there).collect()
+        [Self::Ext4, Self::Xfs].into_iter().filter(has_mkfs).collect()
     }
 
     pub fn text(self) -> &'static str {
@@ -167,7 +167,7 @@ fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Tests on a separate disk that a power cut loses unsynced data, and nothing else.
+/// Tests on a separate disk that a power cut loses unsynced data and keeps synced data.
 ///
 /// # Errors
 /// Such a disk cannot be mounted here, or it keeps unsynced data.
@@ -185,12 +185,12 @@ pub fn test_power_loss(kind: FileSystem, dir: &Path, rng: &mut Rng) -> Result<()
         drop(file);
         disk.cut()?;
         disk.restore(rng)?;
-        let left = std::fs::read(&synced).context("cannot read a synced file after the power cut")?;
+        let survived = std::fs::read(&synced).context("cannot read a synced file after the power cut")?;
         ensure!(
-            left == [1; 10_000],
+            survived == [1; 10_000],
             "{}: expected only the 10000 synced bytes to survive the power cut, found {} bytes",
             disk.text(),
-            left.len()
+            survived.len()
         );
         ensure!(!lost.exists(), "{}: a file that was never synced survived the power cut", disk.text());
         std::fs::remove_file(&synced)?;

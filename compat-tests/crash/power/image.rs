@@ -44,21 +44,21 @@ impl Image {
     /// Files have changed; the error names one file per extension.
     pub fn verify_unchanged(&self, dir: &Path) -> Result<()> {
         let Self(now) = Self::of(dir)?;
-        let changed = self.0.iter().filter(|(path, was)| now.get(*path) != Some(*was));
+        let changed = self.0.iter().filter(|(path, before)| now.get(*path) != Some(*before));
         // To keep the message short, report one file per extension (or per name, for files without an extension).
-        let (mut count, mut kinds) = (0, BTreeMap::new());
-        for (path, was) in changed {
+        let (mut count, mut examples) = (0, BTreeMap::new());
+        for (path, before) in changed {
             count += 1;
             let change = match now.get(path) {
-                Some(is) => format!("{} had {} bytes and has {}", path.display(), was.0, is.0),
+                Some(after) => format!("{} had {} bytes and has {}", path.display(), before.0, after.0),
                 None => format!("{} is gone", path.display()),
             };
-            kinds.entry(path.extension().or(path.file_name())).or_insert(change);
+            examples.entry(path.extension().or(path.file_name())).or_insert(change);
         }
         ensure!(
-            kinds.is_empty(),
+            examples.is_empty(),
             "there is a clean shutdown file, but {count} files have changed: {}",
-            kinds.into_values().collect::<Vec<_>>().join(", ")
+            examples.into_values().collect::<Vec<_>>().join(", ")
         );
         Ok(())
     }

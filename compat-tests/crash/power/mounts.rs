@@ -19,9 +19,9 @@ pub fn enter() -> Result<()> {
     if std::env::var_os(INSIDE).is_some() {
         return Ok(());
     }
-    let tried = Command::new("unshare").args(UNSHARE).arg("true").output().context("cannot run unshare")?;
-    ensure!(tried.status.success(), "unshare failed: {}", String::from_utf8_lossy(&tried.stderr).trim());
-    let mut again = Command::new("unshare");
-    again.args(UNSHARE).arg("--").arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).env(INSIDE, "1");
-    Err(again.exec()).context("cannot run unshare")
+    let trial = Command::new("unshare").args(UNSHARE).arg("true").output().context("cannot run unshare")?;
+    ensure!(trial.status.success(), "unshare failed: {}", String::from_utf8_lossy(&trial.stderr).trim());
+    let mut restart = Command::new("unshare");
+    restart.args(UNSHARE).arg("--").arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).env(INSIDE, "1");
+    Err(restart.exec()).context("cannot run unshare")
 }

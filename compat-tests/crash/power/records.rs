@@ -1,4 +1,5 @@
-//! Verifies which records of two topics under load survive a power cut. One topic is flushed after every record.
+//! Verifies which records survive a power cut under load. Uses two topics: one is flushed after every record, and the
+//! other has the default flush policy.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -86,9 +87,9 @@ impl Records {
         let mut total = 0;
         for workload in [SYNCED, PLAIN] {
             let starts = admin::offsets_at(connection, workload.topic, PARTITIONS, -2)?;
-            let all_there = starts.iter().all(|start| *start == Some(0));
+            let starts_at_zero = starts.iter().all(|start| *start == Some(0));
             ensure!(
-                all_there,
+                starts_at_zero,
                 "{}: the log start offsets are {starts:?}, although no record was deleted",
                 workload.topic
             );
@@ -107,8 +108,8 @@ impl Records {
         let known = self.on_disk.entry((workload.topic, partition)).or_default();
         ensure!(end >= *known, "the log ends at {end}, but everything below {known} was on disk");
         *known = end;
-        let is_here = |load: &&mut Load| load.topic() == workload.topic && load.partition == partition;
-        let mut loads: Vec<&mut Load> = self.loads.iter_mut().filter(is_here).collect();
+        let writes_here = |load: &&mut Load| load.topic() == workload.topic && load.partition == partition;
+        let mut loads: Vec<&mut Load> = self.loads.iter_mut().filter(writes_here).collect();
         let before: u64 = loads.iter().map(|load| load.acknowledged()).sum();
         if workload.topic == PLAIN.topic {
             loads.iter_mut().for_each(|load| load.forget_from(end));
@@ -133,11 +134,11 @@ mod tests {
 
     /// Verifies a partition with one producer. Three batches with a total of four records are acknowledged; the first
     /// record is known to be on disk.
-    fn check(workload: Workload, left: &[&str]) -> Result<(u64, u64), String> {
+    fn check(workload: Workload, surviving: &[&str]) -> Result<(u64, u64), String> {
         let load = Load::remembered(workload, 0, 5, vec![(0, 2, 0), (2, 1, 2), (3, 1, 3)]);
         let mut records = Records { loads: vec![load], ..Records::default() };
         records.on_disk.insert((workload.topic, 0), 1);
-        let found: Vec<(i64, Vec<u8>)> = (0..).zip(left.iter().map(|value| value.as_bytes().to_vec())).collect();
+        let found: Vec<(i64, Vec<u8>)> = (0..).zip(surviving.iter().map(|value| value.as_bytes().to_vec())).collect();
         records.verify_partition(workload, 0, &found).map_err(|error| error.to_string())?;
         Ok((records.lost, records.loads.iter().map(Load::sent).sum()))
     }

@@ -27,10 +27,10 @@ fn wants(version: u8, owned: &[i32]) -> Bytes {
         }
     }
     if version >= 2 {
-        bytes.extend((-1_i32).to_be_bytes());
+        bytes.extend((-1_i32).to_be_bytes()); // No generation.
     }
     if version >= 3 {
-        bytes.extend([0xff; 2]);
+        bytes.extend([0xff; 2]); // Null rack.
     }
     bytes.into()
 }
@@ -77,13 +77,13 @@ pub(super) fn run(client: &mut Client) -> Result<()> {
 fn classic_member_joins(client: &mut Client) -> Result<()> {
     let (id, group) = (client.id(TOPIC)?, "c-mixed");
     send(client, "a consumer member", &joins(group, "a", &[TOPIC]))?;
-    client.send("of another protocol type", 9, &join(group, "", &[]).with_protocol_type(s("connect")))?;
+    client.send("a member of another protocol type", 9, &join(group, "", &[]).with_protocol_type(s("connect")))?;
     client.send("no protocols", 9, &join(group, "", &[]).with_protocols(vec![]))?;
     client.send("an unknown member", 9, &join(group, "stranger", &[]))?;
     let Some(joined) = client.send("a classic member", 9, &join(group, "", &[]))? else { return Ok(()) };
     let classic = joined.member_id.as_str();
-    let known = client.send("again, with its member id", 9, &join(group, classic, &[]))?;
-    let generation = known.map_or(0, |it| it.generation_id);
+    let rejoined = client.send("again, with its member id", 9, &join(group, classic, &[]))?;
+    let generation = rejoined.map_or(0, |it| it.generation_id);
     describe(client, "a classic member", group)?;
     client.send("before a partition is free", 5, &sync(group, classic, generation))?;
     client.send("in a stale generation", 5, &sync(group, classic, generation - 1))?;
@@ -145,16 +145,17 @@ fn classic_member_joins(client: &mut Client) -> Result<()> {
 /// A member that uses the consumer protocol joins a classic group, which upgrades the group. Then both members leave.
 fn upgraded(client: &mut Client) -> Result<()> {
     let group = "c-upgraded";
-    let first = client.call(9, &join(group, "", &[]))?.member_id;
-    let classic = first.as_str();
+    let member_id = client.call(9, &join(group, "", &[]))?.member_id;
+    let classic = member_id.as_str();
     client.send("the classic member joins alone", 9, &join(group, classic, &[]))?;
     send(client, "consumer heartbeat before the classic member syncs", &heartbeat(group, "a", 3))?;
     let assigned = {
         let mut bytes = vec![0, 1, 0, 0, 0, 1, 0, TOPIC.len() as u8];
         bytes.extend(TOPIC.as_bytes());
+        // Four partitions (0 to 3), then null user data.
         bytes.extend([0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0, 3, 0xff, 0xff, 0xff, 0xff]);
         let assignment = kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment::default();
-        assignment.with_member_id(first.clone()).with_assignment(bytes.into())
+        assignment.with_member_id(member_id.clone()).with_assignment(bytes.into())
     };
     client.send("has all partitions", 5, &sync(group, classic, 1).with_assignments(vec![assigned]))?;
     send(client, "a consumer member joins", &joins(group, "a", &[TOPIC]))?;
@@ -175,21 +176,21 @@ fn upgraded(client: &mut Client) -> Result<()> {
 /// Classic groups whose protocol type is not `consumer` are not upgraded.
 fn other_protocol_types(client: &mut Client) -> Result<()> {
     let group = "c-connect";
-    let odd = |member: &str| {
+    let connect_join = |member: &str| {
         let protocol = JoinGroupRequestProtocol::default().with_name(s("odd")).with_metadata(Bytes::from_static(b"?"));
         join(group, member, &[]).with_protocol_type(s("connect")).with_protocols(vec![protocol])
     };
-    let member = client.call(9, &odd(""))?.member_id;
-    client.call(9, &odd(&member))?;
-    send(client, "into a group of protocol type connect", &joins(group, "a", &[TOPIC]))?;
+    let member = client.call(9, &connect_join(""))?.member_id;
+    client.call(9, &connect_join(&member))?;
+    send(client, "joins a group of protocol type connect", &joins(group, "a", &[TOPIC]))?;
     describe(client, "a group of protocol type connect", group)?;
     client.send("leaves", 5, &leave(group, &[(&member, None)]))?;
-    send(client, "into an empty group", &joins(group, "a", &[TOPIC]))?;
+    send(client, "joins an empty group", &joins(group, "a", &[TOPIC]))?;
     describe(client, "a consumer group now", group)?;
-    client.send("a connect member joins the consumer group", 9, &odd(""))?;
+    client.send("a connect member joins the consumer group", 9, &connect_join(""))?;
     send(client, "leaves", &heartbeat(group, "a", -1))?;
     // Do not describe the group afterwards: Apache Kafka returns the last replicated state, which may not reflect this
     // JoinGroup yet.
-    client.send("a connect member joins the empty group", 9, &odd(""))?;
+    client.send("a connect member joins the empty group", 9, &connect_join(""))?;
     Ok(())
 }

@@ -108,14 +108,15 @@ const EXPRESSIONS: &[&str] = &[
     "[[=a=]]",
 ];
 
+/// Makes the request subscribe by regular expression instead of by topic names.
 fn by(request: ConsumerGroupHeartbeatRequest, regex: &str) -> ConsumerGroupHeartbeatRequest {
     request.with_subscribed_topic_names(None).with_subscribed_topic_regex(Some(s(regex)))
 }
 
 /// For each expression, a member joins a new group with that subscription, and then leaves.
 pub(super) fn expressions(client: &mut Client) -> Result<()> {
-    for (at, regex) in EXPRESSIONS.iter().enumerate() {
-        let group = &format!("c-odd-{at}");
+    for (index, regex) in EXPRESSIONS.iter().enumerate() {
+        let group = &format!("c-odd-{index}");
         send(client, &format!("by {regex}"), &by(joins(group, "a", &[]), regex))?;
         send(client, &format!("by {regex}, leaves"), &heartbeat(group, "a", -1))?;
     }
@@ -160,10 +161,10 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     send(client, "heartbeat while no topic matches", &heartbeat(group, "a", 1))?;
     client.create(&[topic("later-1", 1)])?;
     client.id("later-1")?;
-    let since = crate::kit::Stopwatch::start();
+    let stopwatch = crate::kit::Stopwatch::start();
     loop {
         let response = client.call(1, &heartbeat(group, "a", 1))?;
-        if response.member_epoch != 1 || since.left_of(std::time::Duration::from_secs(30)).is_none() {
+        if response.member_epoch != 1 || stopwatch.left_of(std::time::Duration::from_secs(30)).is_none() {
             break;
         }
         crate::pause::short();

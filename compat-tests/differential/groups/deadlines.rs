@@ -190,18 +190,18 @@ fn max_size(client: &mut Client) -> Result<()> {
 
 /// OffsetCommit in the versions that have a retention time.
 fn retention_time(client: &mut Client) -> Result<()> {
-    let brief = |mut request: OffsetCommitRequest| {
+    let expiring = |mut request: OffsetCommitRequest| {
         request.retention_time_ms = 1;
         request
     };
-    let is_gone = |client: &mut Client, group: &str, index: i32| {
+    let wait_for_expiry = |client: &mut Client, group: &str, index: i32| {
         wait(client, &format!("the offset of {group} for partition {index} to expire"), |client| {
             let response = client.call(8, &fetch(group, Some(&[index])))?;
             let mut parts = response.groups.iter().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
             Ok(parts.all(|part| part.committed_offset == -1))
         })
     };
-    let all = |client: &mut Client, label: &str, group: &str| {
+    let fetch_all = |client: &mut Client, label: &str, group: &str| {
         let request: OffsetFetchRequest = fetch(group, None);
         client.send_sorted(label, 8, &request, |response| {
             let topics = response.groups.iter_mut().flat_map(|group| &mut group.topics);
@@ -209,26 +209,30 @@ fn retention_time(client: &mut Client) -> Result<()> {
         })
     };
     let member = &stable_group_of_one(client, "watched", 30_000, 30_000)?;
-    client.send("with a member", 4, &brief(commit("watched", member, 1, &[(0, 5, "its own")])))?;
+    client.send("with a member", 4, &expiring(commit("watched", member, 1, &[(0, 5, "its own")])))?;
     client.send("without a retention time", 3, &commit("kept", "", -1, &[(1, 2, "as long as others")]))?;
     for version in 2..=4 {
-        client.send("with a retention time of 1 ms", version, &brief(commit("kept", "", -1, &[(0, 1, "a moment")])))?;
-        is_gone(client, "kept", 0)?;
-        all(client, "one offset has expired", "kept")?;
         client.send(
             "with a retention time of 1 ms",
             version,
-            &brief(commit("lost", "", -1, &[(0, 1, ""), (1, 1, "")])),
+            &expiring(commit("kept", "", -1, &[(0, 1, "a moment")])),
         )?;
-        is_gone(client, "lost", 0)?;
-        is_gone(client, "lost", 1)?;
+        wait_for_expiry(client, "kept", 0)?;
+        fetch_all(client, "one offset has expired", "kept")?;
+        client.send(
+            "with a retention time of 1 ms",
+            version,
+            &expiring(commit("lost", "", -1, &[(0, 1, ""), (1, 1, "")])),
+        )?;
+        wait_for_expiry(client, "lost", 0)?;
+        wait_for_expiry(client, "lost", 1)?;
         describe(client, "the group's offsets have expired", "lost")?;
-        all(client, "all offsets have expired", "lost")?;
+        fetch_all(client, "all offsets have expired", "lost")?;
     }
     describe(client, "some of the group's offsets have expired", "kept")?;
-    all(client, "with a member", "watched")?;
+    fetch_all(client, "with a member", "watched")?;
     client.send("the last member leaves", 5, &leave("watched", &[(member, None)]))?;
-    is_gone(client, "watched", 0)?;
+    wait_for_expiry(client, "watched", 0)?;
     wait_for(client, "watched", "Dead")?;
     describe(client, "the group is deleted", "watched")
 }

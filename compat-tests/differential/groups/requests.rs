@@ -54,8 +54,8 @@ pub fn join(group: &str, member: &str, protocols: &[&str]) -> JoinGroupRequest {
         .with_protocols(protocols.collect())
 }
 
-pub fn sync(group: &str, member: &str, generation: i32, assignments: &[&str]) -> SyncGroupRequest {
-    let assignments = assignments.iter().map(|member| {
+pub fn sync(group: &str, member: &str, generation: i32, assignees: &[&str]) -> SyncGroupRequest {
+    let assignments = assignees.iter().map(|member| {
         let assignment = SyncGroupRequestAssignment::default().with_member_id(s(member));
         assignment.with_assignment(Bytes::from_static(b"what you get"))
     });

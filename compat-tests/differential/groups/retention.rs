@@ -24,25 +24,25 @@ pub fn run(broker: Broker) -> Result<Vec<Step>> {
     client.start_part("retention");
     client.create(&[topic(TOPIC, 3)])?;
     wait_for_coordinators(client, &["simple", "left", "working", "again"])?;
-    let working = &stable_group_of_one(client, "working")?;
-    let left = &stable_group_of_one(client, "left")?;
-    client.send("with a member", 9, &commit("working", working, 1, &[(0, 5, "its own"), (1, 6, "")]))?;
-    client.send("before the member leaves", 9, &commit("left", left, 1, &[(0, 7, "")]))?;
+    let working_member = &stable_group_of_one(client, "working")?;
+    let leaving_member = &stable_group_of_one(client, "left")?;
+    client.send("with a member", 9, &commit("working", working_member, 1, &[(0, 5, "its own"), (1, 6, "")]))?;
+    client.send("before the member leaves", 9, &commit("left", leaving_member, 1, &[(0, 7, "")]))?;
     client.send("without a member", 9, &commit("simple", "", -1, &[(0, 1, ""), (1, 2, "")]))?;
     client.send("without a member", 9, &commit("again", "", -1, &[(0, 1, ""), (1, 2, "")]))?;
     // Wait for the offsets of "simple" to expire, and later for those of "left". Each wait takes about one retention
     // period (a minute).
-    wait_until_expired(client, "simple", working)?;
+    wait_until_expired(client, "simple", working_member)?;
     describe(client, "the group's offsets have expired", "simple")?;
     fetch_all(client, "the group's offsets have expired", "simple")?;
     describe(client, "the member is subscribed", "working")?;
     fetch_all(client, "the member is subscribed", "working")?;
     fetch_all(client, "the group still has a member", "left")?;
-    client.send("the last member leaves", 5, &leave("left", &[(left, None)]))?;
+    client.send("the last member leaves", 5, &leave("left", &[(leaving_member, None)]))?;
     wait_for(client, "left", "Empty")?;
     fetch_all(client, "the group has just become empty", "left")?;
     client.send("without a member, later", 9, &commit("again", "", -1, &[(1, 3, "")]))?;
-    wait_until_expired(client, "left", working)?;
+    wait_until_expired(client, "left", working_member)?;
     wait_for(client, "left", "Dead")?;
     describe(client, "after the retention period", "left")?;
     fetch_all(client, "the member is still subscribed", "working")?;
@@ -58,9 +58,9 @@ fn stable_group_of_one(client: &mut Client, group: &str) -> Result<String> {
 }
 
 /// Waits until the offsets of a group have expired. Meanwhile the member of the group "working" sends heartbeats.
-fn wait_until_expired(client: &mut Client, group: &str, working: &str) -> Result<()> {
+fn wait_until_expired(client: &mut Client, group: &str, working_member: &str) -> Result<()> {
     wait_seconds(client, &format!("the offsets of {group} to expire"), 120, |client| {
-        client.call(4, &heartbeat("working", working, 1))?;
+        client.call(4, &heartbeat("working", working_member, 1))?;
         let response = client.call(8, &fetch(group, None))?;
         let mut topics = response.groups.iter().flat_map(|group| &group.topics);
         Ok(topics.all(|topic| topic.partitions.is_empty()))

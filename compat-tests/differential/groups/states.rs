@@ -14,6 +14,8 @@ use super::requests::{
 };
 
 const OTHER: &str = "not-subscribed";
+/// The first four groups are named after their states. `in-simple` has committed offsets but never had members, and
+/// `in-none` does not exist at first.
 const GROUPS: &[&str] = &["in-empty", "in-stable", "in-completing", "in-preparing", "in-simple", "in-none"];
 
 pub fn run(client: &mut Client) -> Result<()> {
@@ -71,6 +73,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
+/// Sends valid and invalid requests to one group. Some of them change its committed offsets.
 fn questions(client: &mut Client, group: &str, member: &str) -> Result<()> {
     describe(client, group, group)?;
     for generation in [1, 2] {
@@ -97,6 +100,7 @@ fn questions(client: &mut Client, group: &str, member: &str) -> Result<()> {
     sorted(client, &format!("{group}, all"), 8, &fetch(group, None))
 }
 
+/// Sends an OffsetFetch request, and sorts the topics and partitions of the response.
 fn sorted(client: &mut Client, label: &str, version: i16, request: &OffsetFetchRequest) -> Result<()> {
     client
         .send_sorted(label, version, request, |response| {

@@ -1,4 +1,4 @@
-//! Static members (KIP-345), replaced in every state of their group.
+//! Static members (KIP-345), replaced while their group is Stable, PreparingRebalance or CompletingRebalance.
 
 use anyhow::Result;
 use kafka_protocol::messages::{JoinGroupRequest, SyncGroupRequest};
@@ -17,6 +17,7 @@ pub fn run(client: &mut Client) -> Result<()> {
     preparing(client)
 }
 
+/// Returns the JoinGroup request of a static member.
 fn of(group: &str, member: &str, instance: &str) -> JoinGroupRequest {
     join(group, member, &["range"]).with_group_instance_id(Some(s(instance)))
 }
@@ -73,8 +74,8 @@ fn completing(client: &mut Client) -> Result<()> {
     let group = "s-completing";
     let Some(first) = client.send("joins", 9, &of(group, "", "one"))? else { return Ok(()) };
     let first = first.member_id.as_str();
-    let Some(second) = client.send("joins again before it syncs", 9, &of(group, "", "one"))? else { return Ok(()) };
-    let second = second.member_id.as_str();
+    let Some(new_id) = client.send("joins again before it syncs", 9, &of(group, "", "one"))? else { return Ok(()) };
+    let new_id = new_id.member_id.as_str();
     client.send(
         "the old one is fenced",
         5,
@@ -83,12 +84,12 @@ fn completing(client: &mut Client) -> Result<()> {
     client.send(
         "the new one gets the assignment",
         5,
-        &synced(group, second, 2, &[second]).with_group_instance_id(Some(s("one"))),
+        &synced(group, new_id, 2, &[new_id]).with_group_instance_id(Some(s("one"))),
     )?;
     describe(client, "joins again before it syncs", group)?;
     let waiting = client.begin(9, &of(group, "", "two"))?;
     wait_for(client, group, "PreparingRebalance")?;
-    client.send_sorted("the first joins", 9, &of(group, second, "one"), |response| {
+    client.send_sorted("the first joins", 9, &of(group, new_id, "one"), |response| {
         response.members.sort_by_key(|member| member.group_instance_id.clone());
     })?;
     client.finish::<JoinGroupRequest>("the second member joins", 9, waiting)?;

@@ -48,28 +48,28 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
     client.send("a follower is paused", 8, &commit("simple", "", -1, &[(0, 2, "late")]))?;
     send_reads(client, "a follower is paused", &member)?;
     client.send("a follower is paused, as a member", 8, &commit("stable", &member, 1, &[(0, 2, "late")]))?;
-    send_reads(client, "two commits are late", &member)?;
+    send_reads(client, "two commits timed out", &member)?;
     paused.resume();
     wait_for_recovery(client, "the follower is resumed", &member)?;
 
     // Raise `min.insync.replicas` to 3 and kill a follower, so that commits are rejected before anything is written.
     let strict = set(2, "__consumer_offsets", &[("min.insync.replicas", 0, Some("3"))]);
-    client.send("three must be in sync", 1, &strict)?;
+    client.send("three replicas must be in sync", 1, &strict)?;
     client.settle()?;
-    wait_for_recovery(client, "three are in sync", &member)?;
+    wait_for_recovery(client, "three replicas are in sync", &member)?;
     cluster.kill(c)?;
     cluster.wait_for_brokers()?;
-    client.send("two are in sync", 8, &commit("simple", "", -1, &[(0, 4, "refused")]))?;
-    client.send("two are in sync, as a member", 8, &commit("stable", &member, 1, &[(0, 4, "refused")]))?;
-    send_reads(client, "two are in sync", &member)?;
+    client.send("two replicas are in sync", 8, &commit("simple", "", -1, &[(0, 4, "refused")]))?;
+    client.send("two replicas are in sync, as a member", 8, &commit("stable", &member, 1, &[(0, 4, "refused")]))?;
+    send_reads(client, "two replicas are in sync", &member)?;
     cluster.start_again(c)?;
     wait_for_recovery(client, "the third replica is back", &member)?;
 
     let steps = client.take_steps();
     if cluster.kind() == Kind::Ottla {
         let writes = |step: &Step| step.label.contains("OffsetCommit");
-        let slow = steps.iter().filter(|step| step.label.contains("in trouble") && !writes(step));
-        let slowest = slow.max_by_key(|step| step.took_ms);
+        let reads = steps.iter().filter(|step| step.label.contains("in trouble") && !writes(step));
+        let slowest = reads.max_by_key(|step| step.took_ms);
         let took = slowest.map_or(0, |step| step.took_ms);
         ensure!(took <= MAX_READ_MS, "`{}` was too slow: {took} ms", slowest.map_or("", |step| &step.label));
     }
@@ -79,10 +79,10 @@ pub fn run(mut cluster: Cluster) -> Result<Vec<Step>> {
 /// Creates a group that has a member, and another group that has only offsets. Returns the member id.
 fn create_groups(client: &mut Client) -> Result<String> {
     wait_for_coordinators(client, &["simple", "stable"])?;
-    let patient = join("stable", "", &["range"]).with_session_timeout_ms(600_000);
-    let member = client.call(3, &patient)?.member_id.to_string();
+    let request = join("stable", "", &["range"]).with_session_timeout_ms(600_000);
+    let member = client.call(3, &request)?.member_id.to_string();
     client.call(5, &with_protocol(sync("stable", &member, 1, &[&member]), "consumer", "range"))?;
-    wait_for_recovery(client, "all is well", &member)?;
+    wait_for_recovery(client, "before any fault", &member)?;
     Ok(member)
 }
 
@@ -103,8 +103,8 @@ fn send_reads(client: &mut Client, when: &str, member: &str) -> Result<()> {
 /// Waits until all replicas are in sync, then sends OffsetCommit, OffsetFetch and the member's Heartbeat.
 fn wait_for_recovery(client: &mut Client, when: &str, member: &str) -> Result<()> {
     wait(client, when, |client| {
-        let in_sync = client.call(12, &MetadataRequest::default().with_topics(None))?;
-        let partitions = in_sync.topics.iter().flat_map(|topic| &topic.partitions);
+        let metadata = client.call(12, &MetadataRequest::default().with_topics(None))?;
+        let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         Ok(partitions.filter(|it| it.replica_nodes.len() == 3).all(|it| it.isr_nodes.len() == 3))
     })?;
     client.send(when, 8, &commit("simple", "", -1, &[(0, 3, "in time")]))?;

@@ -12,7 +12,7 @@ use rustix::net::RecvFlags;
 use super::kinds::Burst;
 use crate::kit::Stopwatch;
 
-/// Number of completed and failed bursts, and the size of the responses.
+/// The numbers of completed and rejected bursts, and the total size of the responses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Responses {
     pub bursts: usize,
@@ -25,13 +25,13 @@ pub struct Responses {
 pub fn run<'a>(requests: impl Iterator<Item = (&'a str, &'a Burst)>, limit: Duration) -> Responses {
     // Lower this thread's priority: it shares the machine with the brokers and clients being measured.
     let _ = rustix::process::nice(10);
-    let (since, mut responses) = (Stopwatch::start(), Responses::default());
+    let (stopwatch, mut responses) = (Stopwatch::start(), Responses::default());
     let mut streams = BTreeMap::new();
     for (address, burst) in requests {
-        if since.left_of(limit).is_none() {
+        if stopwatch.left_of(limit).is_none() {
             break;
         }
-        match one(address, streams.entry(address).or_default(), burst, (since, limit), &mut responses.bytes) {
+        match one(address, streams.entry(address).or_default(), burst, (stopwatch, limit), &mut responses.bytes) {
             Ok(true) => responses.bursts += 1,
             Ok(false) => break,
             // A broker may reject an expensive request by closing the connection. Reconnect for the next burst.
@@ -49,14 +49,14 @@ fn one(
     address: &str,
     stream: &mut Option<TcpStream>,
     burst: &Burst,
-    (since, limit): (Stopwatch, Duration),
+    (stopwatch, limit): (Stopwatch, Duration),
     bytes: &mut u64,
 ) -> Result<bool> {
     let stream = match stream {
         Some(stream) => stream,
         None => stream.insert(open(address)?),
     };
-    let is_late = || since.left_of(limit).is_none();
+    let is_late = || stopwatch.left_of(limit).is_none();
     let mut rest = &burst.bytes[..];
     while !rest.is_empty() {
         match stream.write(rest) {
@@ -101,9 +101,9 @@ fn one(
 pub fn open(address: &str) -> Result<TcpStream> {
     let stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
-    let often = Some(Duration::from_millis(100));
-    stream.set_read_timeout(often)?;
-    stream.set_write_timeout(often)?;
+    let poll_interval = Some(Duration::from_millis(100));
+    stream.set_read_timeout(poll_interval)?;
+    stream.set_write_timeout(poll_interval)?;
     Ok(stream)
 }
 

@@ -27,11 +27,11 @@ pub enum LongStrings {
 
 impl LongStrings {
     fn includes(self, field: &Field) -> bool {
-        let is_named = match self {
+        let is_selected = match self {
             Self::Ids => field.entity == "groupId" || field.entity == "transactionalId",
             Self::TopicNames => field.entity == "topicName" || field.name == "ResourceName",
         };
-        is_named && matches!(field.kind, FieldType::Text)
+        is_selected && matches!(field.kind, FieldType::Text)
     }
 }
 
@@ -46,8 +46,8 @@ pub struct Fill<'a> {
     pub version: i16,
     /// Path of the long array (`Topics.Partitions`), and its length; 0 means the maximum length.
     pub many: (&'a str, usize),
-    /// True if the array's elements have different names, most of which do not exist. Otherwise all elements name the
-    /// same existing entity.
+    /// True if the elements of the long array refer to different entities, most of which do not exist. Otherwise they
+    /// all refer to the same existing entity.
     pub distinct: bool,
     /// Values that override the generated ones, by field path. A path that ends in `[]` sets each element of an array.
     pub sets: &'a [(&'a str, Value)],
@@ -87,11 +87,11 @@ impl Fill<'_> {
 
     fn group(self, fields: &[Field], path: &str) -> Value {
         let here = || fields.iter().filter(|field| field.versions.has(self.version));
-        let is_named = here().any(|field| field.entity == "topicName");
+        let has_topic_name = here().any(|field| field.entity == "topicName");
         let is_repeated = is_inside(path, self.many.0);
         let value = |field: &Field| {
             let is_long = !is_repeated && self.long_strings.is_some_and(|it| it.includes(field));
-            match self.value(field, &format!("{path}{}", field.name), is_named) {
+            match self.value(field, &format!("{path}{}", field.name), has_topic_name) {
                 Value::Text(text) if is_long => Value::Text(padded(&text)),
                 Value::Null if is_long => Value::Text(padded("")),
                 value => value,
@@ -100,7 +100,7 @@ impl Fill<'_> {
         Value::Struct(here().map(|field| (field.name.clone(), value(field))).collect())
     }
 
-    fn value(self, field: &Field, path: &str, is_named: bool) -> Value {
+    fn value(self, field: &Field, path: &str, has_topic_name: bool) -> Value {
         let set = self.sets.iter().find(|(set, _)| *set == path && !self.many.0.starts_with(set));
         if let Some((_, value)) = set {
             return value.clone();
@@ -126,8 +126,8 @@ impl Fill<'_> {
                 Value::Bool(requests_more)
             }
             (FieldType::Bytes, "Records") => Value::Bytes(batch([&b"costly"[..]], None, 1).unwrap_or_default()),
-            (FieldType::Uuid, _) if numbered && !is_named => Value::Uuid(Uuid::from_bytes(*b"####no-such-uuid")),
-            (FieldType::Uuid, "TopicId") if !is_named => Value::Uuid(self.topic_id),
+            (FieldType::Uuid, _) if numbered && !has_topic_name => Value::Uuid(Uuid::from_bytes(*b"####no-such-uuid")),
+            (FieldType::Uuid, "TopicId") if !has_topic_name => Value::Uuid(self.topic_id),
             (FieldType::Text, _) if field.entity == "topicName" => text(TOPIC),
             (FieldType::Text, _) if field.entity == "groupId" => text(GROUP),
             (FieldType::Text | FieldType::Struct(..), _) if field.nullable.has(self.version) => Value::Null,
@@ -139,8 +139,8 @@ impl Fill<'_> {
 
     fn array(self, field: &Field, inner: &FieldType, path: &str) -> Value {
         let (long, length) = self.many;
-        let is_around = is_inside(long, path);
-        if path != long && !is_around {
+        let encloses_long_array = is_inside(long, path);
+        if path != long && !encloses_long_array {
             return match field.nullable.has(self.version) {
                 true => Value::Null,
                 // These arrays stay empty, because a generated element would make the request invalid.
@@ -151,7 +151,7 @@ impl Fill<'_> {
             };
         }
         let element = self.element(field, inner, path);
-        if is_around {
+        if encloses_long_array {
             return Value::Array(vec![element]);
         }
         let most = ENTRIES / (1 + entries(&element));

@@ -1,5 +1,5 @@
-//! Groups that are expensive to query: they have many committed offsets, a member with large metadata, and a member
-//! with many subscriptions.
+//! Two groups that are expensive to query. The classic group has many committed offsets and a member with large
+//! metadata. The consumer group has a member that subscribes to many topics.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;

@@ -106,9 +106,9 @@ fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_
         let is_innermost = !paths.iter().any(|other| fill::is_inside(other, path));
         if has_strings && (is_innermost || !is_quick) {
             let form = |length, distinct| Form { path: path.clone(), length, distinct, sets: usual(key) };
-            // The longer a request's strings, the fewer array elements Ottla accepts. Try the maximum (written as 0),
-            // which is rejected. Then try 2,000 and 1,000, which are accepted with one and two long strings
-            // respectively.
+            // The longer a request's strings, the fewer array elements Ottla accepts. Length 0 selects the longest
+            // array, which is rejected when combined with long strings. Ottla accepts 2,000 elements with one long
+            // string, and 1,000 with two.
             forms.extend([form(0, true), form(2_000, true), form(1_000, false)]);
         }
     }
@@ -157,8 +157,8 @@ fn by_hand(node_id: i32) -> Vec<ByHand> {
     ]
 }
 
-/// Returns the field overrides for an API. They make its requests valid, and protect the topics, groups and offsets
-/// that later checks need.
+/// Returns the field overrides for an API. They make its requests valid, and keep the requests from changing the
+/// topics, groups and offsets that later checks need.
 fn usual(key: i16) -> Vec<(&'static str, Value)> {
     let text = |text: &str| Value::Text(text.to_owned());
     match key {

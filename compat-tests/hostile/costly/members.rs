@@ -26,7 +26,7 @@ pub enum Subscriptions {
     Expressions,
 }
 
-/// Adds `count` members to `group`, using `address` as the bootstrap server. Then creates a topic, so that the
+/// Adds `count` members to `group`, using `address` as the bootstrap server. Then creates topics, so that the
 /// coordinator resolves the subscriptions again. Finally, sends one more heartbeat per member to get its assignment.
 /// Returns the total time taken.
 ///
@@ -50,22 +50,22 @@ pub fn join(address: &str, group: &str, count: usize, subscriptions: Subscriptio
         };
         let response = connection.call(1, &request.with_topic_partitions((epoch == 0).then(Vec::new)))?;
         ensure!(response.error_code == 0, "member {n} got the error {:?}", response.error_message);
-        ensure!(since.left_of(LIMIT).is_some(), "only {n} members got a response within {} s", LIMIT.as_secs());
+        ensure!(since.left_of(LIMIT).is_some(), "timed out at member {n} after {} s", LIMIT.as_secs());
         Ok(response.member_epoch)
     };
-    let join = |from: usize| {
+    let join = |client: usize| {
         let _ = rustix::process::nice(10);
         let mut connection = coordinator(address, group)?;
-        let members = || (from..count).step_by(CLIENTS);
+        let members = || (client..count).step_by(CLIENTS);
         let epochs = members().map(|n| beat(&mut connection, n, 0)).collect::<Result<Vec<_>>>()?;
         // Create a topic, so that the coordinator matches all expressions again. Then wait for the group's new
         // assignment, which the coordinator computes a second later.
-        admin::request_topic(&mut connection, &format!("{group}-{from}"), 1, &[])?;
+        admin::request_topic(&mut connection, &format!("{group}-{client}"), 1, &[])?;
         pause::until(Stopwatch::start(), Duration::from_millis(1200));
         members().zip(epochs).try_for_each(|(n, epoch)| beat(&mut connection, n, epoch).map(drop))
     };
     std::thread::scope(|scope| {
-        let joining: Vec<_> = (0..CLIENTS).map(|from| scope.spawn(move || join(from))).collect();
+        let joining: Vec<_> = (0..CLIENTS).map(|client| scope.spawn(move || join(client))).collect();
         joining.into_iter().try_for_each(|it| it.join().unwrap_or_else(|_| bail!("a client panicked")))
     })?;
     Ok(since.elapsed())

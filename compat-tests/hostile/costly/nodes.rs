@@ -18,7 +18,7 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of partitions of the topic that the expensive requests name.
+/// Number of partitions of the topic used by the expensive requests.
 pub const WIDTH: i32 = 1000;
 
 /// The nodes under test. Their processes are killed on drop.
@@ -42,15 +42,15 @@ impl Nodes {
     /// # Errors
     /// A node does not start, or a topic does not become available.
     pub fn start(contender: Contender, dir: &Path, count: usize) -> Result<Self> {
-        let keys = [
+        let settings = [
             ("group.consumer.max.session.timeout.ms", "1800000"),
             ("group.consumer.session.timeout.ms", "1800000"),
             ("auto.create.topics.enable", "true"),
         ];
         let sites = if count == 1 {
-            BTreeMap::from([(Layout::default().node_id, Site::new(contender, dir, &keys)?)])
+            BTreeMap::from([(Layout::default().node_id, Site::new(contender, dir, &settings)?)])
         } else {
-            let layout = keys.iter().fold(Layout::default(), |layout, (key, value)| layout.with(key, value));
+            let layout = settings.iter().fold(Layout::default(), |layout, (key, value)| layout.with(key, value));
             let nodes = Cluster::prepare(dir, &layout)?;
             nodes.iter().map(|it| Ok((it.layout().node_id, Site::on(contender, it.clone())?))).collect::<Result<_>>()?
         };
@@ -77,10 +77,10 @@ impl Nodes {
         let down: Vec<_> = self.sites.iter().filter(|(id, _)| !self.running.contains_key(id)).collect();
         let started = std::thread::scope(|scope| {
             let starts: Vec<_> = down.iter().map(|(id, site)| (**id, scope.spawn(|| site.start()))).collect();
-            let ended = |(id, it): (i32, std::thread::ScopedJoinHandle<'_, Result<Running>>)| {
+            let join = |(id, it): (i32, std::thread::ScopedJoinHandle<'_, Result<Running>>)| {
                 Ok((id, it.join().unwrap_or_else(|_| bail!("a thread panicked while starting a node"))?))
             };
-            starts.into_iter().map(ended).collect::<Result<Vec<_>>>()
+            starts.into_iter().map(join).collect::<Result<Vec<_>>>()
         })?;
         let any = !started.is_empty();
         self.running.extend(started);
@@ -115,9 +115,9 @@ impl Nodes {
         let found = response.topics.first().filter(|it| it.error_code == 0).context("the topic is unknown")?;
         let partitions = found.partitions.iter().map(|it| {
             let preferred = it.replica_nodes.first().map_or(-1, |id| id.0);
-            let led =
+            let state =
                 LeaderState { leader: it.leader_id.0, epoch: it.leader_epoch, in_sync: it.isr_nodes.len(), preferred };
-            (it.partition_index, led)
+            (it.partition_index, state)
         });
         Ok((found.topic_id, partitions.collect()))
     }
@@ -128,7 +128,7 @@ impl Nodes {
     /// Time limit exceeded.
     pub fn wait_in_sync(&self, topic: &str) -> Result<()> {
         let since = Stopwatch::start();
-        let preferred = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(10_000);
+        let elect_preferred = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(10_000);
         loop {
             let found = self.leaders(topic);
             if let Ok((_, partitions)) = &found {
@@ -137,25 +137,27 @@ impl Nodes {
                     return Ok(());
                 }
                 if are_in_sync && since.elapsed() > Duration::from_secs(1) {
-                    self.any()?.call(2, &preferred)?;
+                    self.any()?.call(2, &elect_preferred)?;
                 }
             }
             if since.left_of(TIMEOUT).is_none() {
                 let (_, partitions) =
                     found.with_context(|| format!("timed out waiting for the metadata of {topic}"))?;
-                let odd = partitions.iter().find(|(_, it)| it.leader != it.preferred || it.in_sync != self.sites.len());
-                bail!("timed out waiting for {topic} to be in sync and served by its preferred leaders: {odd:?}");
+                let not_ready =
+                    partitions.iter().find(|(_, it)| it.leader != it.preferred || it.in_sync != self.sites.len());
+                bail!("timed out waiting for {topic} to be in sync and served by its preferred leaders: {not_ready:?}");
             }
             pause::short();
         }
     }
 
+    /// Returns true if every running node reports an end offset for each partition of `topic` that it leads.
     fn serve(&self, topic: &str) -> Result<bool> {
-        let (_, led) = self.leaders(topic)?;
+        let (_, states) = self.leaders(topic)?;
         for (id, it) in self.running() {
-            let ends = admin::end_offsets(&mut Connection::open(&it.address())?, topic, i32::try_from(led.len())?)?;
+            let ends = admin::end_offsets(&mut Connection::open(&it.address())?, topic, i32::try_from(states.len())?)?;
             let serves = |partition: i32| ends.get(partition as usize).is_some_and(Option::is_some);
-            if !led.iter().all(|(partition, led)| led.leader != id || serves(*partition)) {
+            if !states.iter().all(|(partition, state)| state.leader != id || serves(*partition)) {
                 return Ok(false);
             }
         }

@@ -26,19 +26,19 @@ const MOST_FETCHES: f64 = 20.0;
 /// # Errors
 /// A consumer got too many responses, or none.
 pub fn run(addresses: &[String], frames: &[Vec<u8>], idle_partitions: &[i32]) -> Result<f64> {
-    let over = AtomicBool::new(false);
+    let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for (address, frame) in addresses.iter().zip(frames) {
-            let over = &over;
-            scope.spawn(move || wait(address, frame, over));
+            let stop = &stop;
+            scope.spawn(move || wait(address, frame, stop));
         }
         pause::until(Stopwatch::start(), Duration::from_millis(500));
         let consumers = addresses.iter().zip(idle_partitions);
         let consumers: Vec<_> =
             consumers.map(|(address, it)| scope.spawn(|| idle(address, *it, Duration::from_secs(2)))).collect();
-        let ended: Vec<_> = consumers.into_iter().map(std::thread::ScopedJoinHandle::join).collect();
-        over.store(true, Ordering::Relaxed);
-        ended.into_iter().try_fold(0.0, |most: f64, one| Ok(most.max(one.unwrap_or_else(|_| bail!("client panic"))?)))
+        let rates: Vec<_> = consumers.into_iter().map(std::thread::ScopedJoinHandle::join).collect();
+        stop.store(true, Ordering::Relaxed);
+        rates.into_iter().try_fold(0.0, |most: f64, one| Ok(most.max(one.unwrap_or_else(|_| bail!("client panic"))?)))
     })
 }
 
@@ -65,19 +65,19 @@ fn wait(address: &str, frame: &[u8], stop: &AtomicBool) -> Result<()> {
     Ok(())
 }
 
-/// Fetches from a partition without records, as consumers do. Returns the number of responses per second.
+/// Polls an empty partition, like an idle consumer. Returns the number of responses per second.
 ///
 /// # Errors
 /// The consumer got too many responses, or none.
-fn idle(address: &str, partition: i32, limit: Duration) -> Result<f64> {
+fn idle(address: &str, partition: i32, duration: Duration) -> Result<f64> {
     let mut connection = Connection::open(address)?;
     let frame = frames::fetch(TOPIC, &[(partition, 0)], 1 << 20, 500)?;
     let (since, mut count) = (Stopwatch::start(), 0);
-    while since.left_of(limit).is_some() {
+    while since.left_of(duration).is_some() {
         frames::decode_fetch(connection.exchange(frame.clone())?)?;
         count += 1;
     }
-    let each_second = f64::from(count) / since.elapsed().as_secs_f64();
-    ensure!(each_second <= MOST_FETCHES, "an idle consumer gets {each_second:.0} responses a second");
-    Ok(each_second)
+    let per_second = f64::from(count) / since.elapsed().as_secs_f64();
+    ensure!(per_second <= MOST_FETCHES, "an idle consumer gets {per_second:.0} responses a second");
+    Ok(per_second)
 }

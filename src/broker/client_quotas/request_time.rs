@@ -18,8 +18,8 @@ pub struct RequestTimer {
 }
 
 impl RequestTimer {
-    /// Starts to measure a request. Returns `None` if no client has a `request_percentage` quota, or if only brokers
-    /// send this request.
+    /// Starts to measure a request. Returns `None` if no client has a `request_percentage` quota, or if this is a
+    /// request that only brokers send.
     pub fn start(managers: &Arc<QuotaManagers>, context: &Context) -> Option<Self> {
         let is_measured = managers.request.is_enabled() && !is_of_broker(context);
         is_measured.then(|| {

@@ -19,7 +19,7 @@ pub(super) enum Job<M: CoordinatorShard> {
     Deadlines(Timestamp),
 }
 
-/// The queue. Its length is bounded by the per-connection limit on requests in flight. It holds at most one
+/// The queue. It has no length limit, because each connection limits its requests in flight. It holds at most one
 /// `Job::Deadlines`.
 pub(super) struct Backlog<M: CoordinatorShard> {
     jobs: Mutex<VecDeque<Job<M>>>,

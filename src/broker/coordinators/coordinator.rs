@@ -4,7 +4,7 @@
 //! | phase | meaning | `send()` returns | next |
 //! |---|---|---|---|
 //! | `Loading` | the partition is being read | COORDINATOR_LOAD_IN_PROGRESS | `Serving` or `Failed` |
-//! | `Serving` | requests are processed | replies | `Loading`, if the log differs from the state |
+//! | `Serving` | requests are processed | replies | `Loading`, if the log and the state may have diverged |
 //! | `Failed` | the partition could not be read | NOT_COORDINATOR | `Serving`, if a later attempt succeeds |
 //!
 //! When the leadership ends, the coordinator resigns in any phase, and `send()` returns NOT_COORDINATOR.
@@ -69,7 +69,7 @@ pub(super) struct Core<M: CoordinatorShard> {
     phase: Phase,
     /// Requests without a reply yet, by token.
     waiting: BTreeMap<u64, oneshot::Sender<CoordinatorResult<M>>>,
-    /// The request being processed, and its reply if already known: most replies are immediate and need no channel.
+    /// The current request's token, and its reply if already known. Most replies are immediate and need no channel.
     current: Option<(u64, Option<CoordinatorResult<M>>)>,
     /// True while `Coordinator::committed` is registered with the partition.
     parked: bool,
@@ -131,14 +131,14 @@ impl<M: CoordinatorShard> Coordinator<M> {
         &self.partition
     }
 
-    /// Reads the partition up to its end and starts serving. The events returned by `first` are processed before any
+    /// Reads the partition up to its end and starts serving. The `initial_events` are processed before any
     /// request. Returns false if the partition cannot be read or the leadership has ended. Blocks on the disk.
     ///
     /// Records of earlier leaders above the high watermark are replayed too (`CoordinatorLoaderImpl`), so that offsets
     /// can still be fetched while the ISR is below its minimum and nothing can be committed. These records could be
     /// lost if this leader fails, so replies and commands that depend on them wait until they are committed (see
     /// `Machine::record_scope`). Read-only queries do not wait.
-    pub(super) fn load(self: &Arc<Self>, first: impl FnOnce() -> Vec<M::Event>) -> bool {
+    pub(super) fn load(self: &Arc<Self>, initial_events: impl FnOnce() -> Vec<M::Event>) -> bool {
         let begun = clock::monotonic();
         let loaded =
             super::load::read::<M>(&self.partition.log(), self.runtime.config.load_buffer, || !self.has_resigned());
@@ -160,7 +160,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
                 core.phase = Phase::Serving;
                 core.deadlines_queued = false;
                 tracing::debug!(%partition, %end, took_ms = begun.elapsed_ms(), "coordinator loaded");
-                for event in first().into_iter().chain([M::loaded_event()]) {
+                for event in initial_events().into_iter().chain([M::loaded_event()]) {
                     self.handle_event(&mut core, event);
                 }
                 true
@@ -168,7 +168,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Sends a request to the coordinator. The caller may drop the reply.
+    /// Sends a request to the coordinator. Dropping the reply does not cancel the request.
     ///
     /// # Errors
     /// COORDINATOR_LOAD_IN_PROGRESS and NOT_COORDINATOR.
@@ -286,10 +286,10 @@ impl<M: CoordinatorShard> Coordinator<M> {
 
     fn handle_event(self: &Arc<Self>, core: &mut Core<M>, event: M::Event) {
         let (steady, wall) = clock::steady_and_wall();
-        let check = M::transaction_check(&event);
+        let transaction_check = M::transaction_check(&event);
         core.shard.machine_mut().set_max_batch_bytes(self.partition.rules.load().max_message_bytes);
         let written = core.shard.on_event_written(Clocks { steady, wall }, event, |append| {
-            core.writer.append::<M>(&self.partition, append, check, wall)?;
+            core.writer.append::<M>(&self.partition, append, transaction_check, wall)?;
             Ok(self.high_watermark())
         });
         match written {
@@ -430,7 +430,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Processes all deadlines that have passed. Blocks; other events are processed in between.
+    /// Processes all deadlines that have passed. Blocks, but releases the lock between deadlines.
     ///
     /// While requests are queued, the deadlines are queued behind them. This keeps a member's session from expiring
     /// while its heartbeat is waiting in the queue.
@@ -477,7 +477,7 @@ enum TimerAction {
     Stop,
     /// A deadline has passed.
     Process,
-    /// Wait for the next deadline, or for an event if there is none.
+    /// Wait until woken, or until the next deadline if there is one.
     Wait(Option<Duration>),
 }
 

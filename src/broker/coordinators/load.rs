@@ -14,29 +14,29 @@ const MAX_DECOMPRESSED_BYTES: usize = 256 * 1024 * 1024;
 
 /// The result of replaying a partition.
 pub struct LoadedLog<S> {
-    /// The state after all records, committed or not.
+    /// The state after all records, including those at or above the high watermark.
     pub state: S,
     /// The log end offset.
     pub end: Offset,
-    /// The parts of the state that were changed by records above the high watermark.
+    /// The parts of the state that were changed by records at or above the high watermark.
     pub uncommitted: BTreeSet<Scope>,
 }
 
-/// Replays all records. Reads `buffer` bytes at a time, or one batch if that is larger. `continues` is called before
+/// Replays all records. Reads `buffer_bytes` at a time, or one batch if that is larger. Calls `should_continue` before
 /// each read; if it returns false, loading ends early and the state is incomplete.
 ///
 /// # Errors
 /// The disk failed, or a batch is damaged. The error is a message for the caller to log.
 pub fn read<M: CoordinatorShard>(
     log: &Log,
-    buffer: usize,
-    continues: impl Fn() -> bool,
+    buffer_bytes: usize,
+    should_continue: impl Fn() -> bool,
 ) -> Result<LoadedLog<M::State>, String> {
     let (end, high_watermark) = (log.end_offset(), log.high_watermark());
     let mut next = log.start_offset();
     let mut loaded = LoadedLog { state: M::State::default(), end, uncommitted: BTreeSet::new() };
-    while next < end && continues() {
-        let slice = log.read(next, buffer, end, true).map_err(|error| error.to_string())?;
+    while next < end && should_continue() {
+        let slice = log.read(next, buffer_bytes, end, true).map_err(|error| error.to_string())?;
         let bytes = slice.read_all().map_err(|error| error.to_string())?;
         for batch in Batches::new(&bytes) {
             let batch = batch.map_err(|error| format!("after offset {next}: {error}"))?;
@@ -45,7 +45,7 @@ pub fn read<M: CoordinatorShard>(
                 .map_err(|error| format!("the batch at offset {at}: {error}"))?;
         }
         if slice.next_offset <= next {
-            return Err(format!("nothing can be read at offset {next}, and the log ends at {end}"));
+            return Err(format!("nothing can be read at offset {next}, although the log ends at {end}"));
         }
         next = slice.next_offset;
     }
@@ -64,13 +64,13 @@ fn replay_batch<M: CoordinatorShard>(
         let record = record.map_err(|error| error.to_string())?;
         let offset = || batch.base_offset().plus(record.offset_delta.into());
         match M::decode(batch, &record).map_err(|error| format!("the record at {}: {error}", offset()))? {
-            Some(read) => {
-                M::replay(&mut loaded.state, &read);
+            Some(decoded) => {
+                M::replay(&mut loaded.state, &decoded);
                 if is_uncommitted {
-                    loaded.uncommitted.insert(M::record_scope(&read));
+                    loaded.uncommitted.insert(M::record_scope(&decoded));
                 }
             }
-            None => tracing::debug!(offset = %offset(), "a record of an unknown type is ignored"),
+            None => tracing::debug!(offset = %offset(), "ignoring a record of an unknown type"),
         }
     }
     Ok(())

@@ -75,8 +75,8 @@ pub trait CoordinatorShard:
     /// can change at any time.
     fn set_max_batch_bytes(&mut self, _: usize) {}
 
-    /// Returns true if processing an event may take more than a few microseconds, so that it must not run on a network
-    /// thread.
+    /// Returns true if processing an event may take more than a few microseconds. Such an event must not be processed
+    /// on a network thread.
     fn is_heavy(&self, state: &Self::State, event: &Self::Event) -> bool;
 
     /// Returns the time of the next [`CoordinatorShard::tick_event`], if there is one.

@@ -18,7 +18,9 @@ use crate::partition::Partition;
 
 /// Each request is a number to add to the sum; 0 only reads the sum. See the constants below for other requests.
 struct Sum {
+    /// The reply tokens of the pending `REPLY_AT_TICK` requests.
     parked: Vec<u64>,
+    /// When the next tick is due.
     ticks: Option<Timestamp>,
     gate: Gate,
 }
@@ -181,11 +183,11 @@ fn runtime_with(gate: &Gate, commit_timeout_ms: i64) -> Runtime<Sum> {
     Runtime::new(config, (), move || Sum { parked: vec![], ticks: None, gate: gate.clone() })
 }
 
-/// Starts to load a coordinator, whose first event adds 30 if `bonus` is set.
-fn start(partition: &Arc<Partition>, runtime: Runtime<Sum>, bonus: bool) -> Arc<Coordinator<Sum>> {
+/// Starts loading a coordinator. If `add_30` is true, its first event adds 30 to the sum.
+fn start(partition: &Arc<Partition>, runtime: Runtime<Sum>, add_30: bool) -> Arc<Coordinator<Sum>> {
     let runtime = Arc::new(runtime);
     let coordinator = Coordinator::new(runtime.clone(), partition.clone(), EPOCH);
-    let first = move || if bonus { vec![Event::Request(NO_REPLY, 30)] } else { vec![] };
+    let first = move || if add_30 { vec![Event::Request(NO_REPLY, 30)] } else { vec![] };
     drop(host::task::spawn(run(runtime, coordinator.clone(), first)));
     coordinator
 }
@@ -205,7 +207,7 @@ async fn send_when_loaded(coordinator: &Arc<Coordinator<Sum>>, request: i64) -> 
 }
 
 #[tokio::test]
-async fn a_coordinator_serves_after_loading_and_keeps_its_state() {
+async fn a_coordinator_serves_after_loading_and_its_successor_restores_the_state() {
     let dir = tempfile::tempdir().unwrap();
     let partition = partition(dir.path(), &[1]);
     let first = start(&partition, runtime(&Gate::default()), false);
@@ -249,9 +251,9 @@ async fn a_write_that_is_not_replicated_times_out_and_does_not_block_reads() {
     let partition = partition(dir.path(), &[1, 2]);
     let first = start(&partition, runtime_with(&Gate::default(), 50), false);
     assert_eq!(send_when_loaded(&first, 0).await, Ok(0));
-    let written = first.send(5).unwrap();
+    let pending_write = first.send(5).unwrap();
     assert_eq!(send(&first, 0).await, Ok(0), "reads should return the committed state at once");
-    assert_eq!(written.result().await, Err(ErrorCode::CoordinatorNotAvailable));
+    assert_eq!(pending_write.result().await, Err(ErrorCode::CoordinatorNotAvailable));
     assert_eq!(send(&first, 6).await, Err(ErrorCode::CoordinatorNotAvailable), "the next write should fail too");
     first.resign();
     let second = start(&partition, runtime(&Gate::default()), false);
@@ -268,12 +270,12 @@ async fn a_pending_write_is_not_acknowledged_after_becoming_a_follower() {
     let partition = partition(dir.path(), &[1, 2]);
     let coordinator = start(&partition, runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&coordinator, 0).await, Ok(0));
-    let written = coordinator.send(5).unwrap();
+    let pending_write = coordinator.send(5).unwrap();
     assert_eq!(send(&coordinator, 0).await, Ok(0), "the write should be uncommitted");
     // Follow a new leader and adopt its high watermark, before the metadata publisher has stopped the coordinator.
     partition.become_follower(LeaderEpoch(EPOCH.0 + 1));
     partition.log().set_high_watermark(Offset(1));
-    assert_eq!(written.result().await, Err(ErrorCode::NotCoordinator));
+    assert_eq!(pending_write.result().await, Err(ErrorCode::NotCoordinator));
     assert_eq!(send(&coordinator, 0).await, Err(ErrorCode::NotCoordinator), "reads should fail too");
 }
 
@@ -283,22 +285,22 @@ async fn records_of_another_writer_make_a_coordinator_reload() {
     let partition = partition(dir.path(), &[1]);
     let coordinator = start(&partition, runtime(&Gate::default()), false);
     assert_eq!(send_when_loaded(&coordinator, 5).await, Ok(5));
-    let stranger = start(&partition, runtime(&Gate::default()), false);
-    assert_eq!(send_when_loaded(&stranger, 100).await, Ok(105));
+    let other_writer = start(&partition, runtime(&Gate::default()), false);
+    assert_eq!(send_when_loaded(&other_writer, 100).await, Ok(105));
     assert!(send(&coordinator, 1).await.is_err(), "a write based on outdated state should fail");
     assert_eq!(send_when_loaded(&coordinator, 1).await, Ok(106));
 }
 
 #[tokio::test]
-async fn a_long_decision_blocks_no_caller_and_replies_keep_their_order() {
+async fn a_slow_request_blocks_no_caller_and_replies_keep_their_order() {
     let (dir, gate) = (tempfile::tempdir().unwrap(), Gate::default());
     let coordinator = start(&partition(dir.path(), &[1]), runtime(&gate), false);
     assert_eq!(send_when_loaded(&coordinator, 1).await, Ok(1));
-    let closed = gate.lock();
+    let gate_guard = gate.lock();
     // Send while holding the gate: the test deadlocks if `send` processes the slow request on this thread or waits for
     // it.
     let (slow, behind) = (coordinator.send(SLOW).unwrap(), coordinator.send(5).unwrap());
-    drop(closed);
+    drop(gate_guard);
     assert_eq!((slow.result().await, behind.result().await), (Ok(1), Ok(6)));
 }
 
@@ -309,11 +311,11 @@ async fn a_deadline_does_not_overtake_requests_that_arrived_before_it() {
     assert_eq!(send_when_loaded(&coordinator, 0).await, Ok(0));
     let until_tick = coordinator.send(REPLY_AT_TICK).unwrap();
     // Queue 120 ms of work, so that the tick (due after 20 ms) falls due while requests are still waiting.
-    let long: Vec<_> = (0..40).map(|_| coordinator.send(BUSY).unwrap()).collect();
-    let heartbeat = coordinator.send(COUNT_WAITING).unwrap();
-    assert_eq!(heartbeat.result().await, Ok(1), "a request that arrived before the tick should be processed first");
+    let busy_requests: Vec<_> = (0..40).map(|_| coordinator.send(BUSY).unwrap()).collect();
+    let count_waiting = coordinator.send(COUNT_WAITING).unwrap();
+    assert_eq!(count_waiting.result().await, Ok(1), "a request that arrived before the tick should be processed first");
     assert_eq!(until_tick.result().await, Ok(0), "the tick should follow the queued requests");
-    drop(long);
+    drop(busy_requests);
 }
 
 #[tokio::test]
@@ -332,7 +334,11 @@ async fn replies_and_commands_wait_until_the_loaded_records_are_committed() {
     let partition = partition(dir.path(), &[1, 2]);
     let first = start(&partition, runtime_with(&Gate::default(), 20), false);
     assert_eq!(send_when_loaded(&first, 0).await, Ok(0));
-    assert_eq!(send(&first, ADD_AND_COMMAND).await, Err(ErrorCode::CoordinatorNotAvailable), "it should time out");
+    assert_eq!(
+        send(&first, ADD_AND_COMMAND).await,
+        Err(ErrorCode::CoordinatorNotAvailable),
+        "the write should time out"
+    );
     first.resign();
     let second = start(&partition, runtime_with(&Gate::default(), 20), false);
     assert_eq!(send_when_loaded(&second, 0).await, Ok(1), "a read should see the loaded record at once");

@@ -13,7 +13,7 @@ use crate::partition::{self, Partition};
 
 /// Largest encoding buffer that is kept for reuse; few records need more.
 const MAX_KEPT_BUFFER: usize = 4096;
-/// Upper bound for the framing of a record, in addition to its key and value.
+/// Upper bound for the size of a record without its key and value, in bytes.
 const MAX_FRAMING: usize = 32;
 
 /// The reason why a write failed.
@@ -92,7 +92,7 @@ impl Writer {
         now: Timestamp,
     ) -> Result<(Option<Bytes>, Vec<Bytes>), BatchError> {
         let (compression, encoded) = (self.compression, &mut self.encoded);
-        let new = |settings: BatchSettings| match settings.is_control {
+        let new_builder = |settings: BatchSettings| match settings.is_control {
             true => BatchBuilder::new(settings),
             false => BatchBuilder::new(BatchSettings { compression, ..settings }),
         };
@@ -110,15 +110,16 @@ impl Writer {
         };
         let mut current: Option<(BatchSettings, BatchBuilder)> = None;
         for record in &append.records {
-            let EncodedRecord { key, value, batch } = M::encode(record, encoded).map_err(BatchError::Failed)?;
-            let more = key.len() + value.map_or(0, <[u8]>::len) + MAX_FRAMING;
+            let EncodedRecord { key, value, batch: record_settings } =
+                M::encode(record, encoded).map_err(BatchError::Failed)?;
+            let max_record_len = key.len() + value.map_or(0, <[u8]>::len) + MAX_FRAMING;
             let fits = |(settings, builder): &(BatchSettings, BatchBuilder)| {
-                *settings == batch && (append.atomic || builder.uncompressed_len() + more <= limit)
+                *settings == record_settings && (append.atomic || builder.uncompressed_len() + max_record_len <= limit)
             };
             if let Some((_, full)) = current.take_if(|current| !fits(current)) {
                 finish(full)?;
             }
-            let (_, builder) = current.get_or_insert_with(|| (batch, new(batch)));
+            let (_, builder) = current.get_or_insert_with(|| (record_settings, new_builder(record_settings)));
             builder.append(Some(key), value, &[], now);
         }
         if let Some((_, last)) = current {

@@ -21,6 +21,7 @@ pub struct DelayedFetchLimit {
 /// The capacity reserved for one parked fetch, released on drop.
 #[derive(Debug)]
 pub struct DelayedFetchPermit {
+    /// The number of partitions in all parked fetches of this fetch's connection.
     of_connection: Arc<AtomicUsize>,
     partitions: OwnedSemaphorePermit,
 }
@@ -36,8 +37,8 @@ impl DelayedFetchLimit {
     /// would be exceeded.
     pub fn acquire(&self, session: &Session, partitions: usize, is_follower: bool) -> Option<DelayedFetchPermit> {
         let limit = if is_follower { &self.followers } else { &self.consumers };
-        let used = session.delayed_partitions.load(Ordering::Relaxed) + partitions;
-        if !is_follower && used > limit.available_permits() / SHARE {
+        let connection_total = session.delayed_partitions.load(Ordering::Relaxed) + partitions;
+        if !is_follower && connection_total > limit.available_permits() / SHARE {
             return None;
         }
         let partitions = limit.clone().try_acquire_many_owned(u32::try_from(partitions).ok()?).ok()?;

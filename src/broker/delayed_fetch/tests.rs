@@ -35,64 +35,66 @@ impl Case {
         self.fetches.on_new_records(&self.log);
     }
 
-    /// Simulates a read of the partition at index `at` up to the log end offset, leaving space for `room` more bytes.
+    /// Simulates a read of this partition up to the log end offset, leaving space for `room` more bytes. `at` is the
+    /// partition's position in the fetch.
     fn plan(&self, fetch: &DelayedFetch, at: usize, room: usize) {
         fetch.record_read(at, self.log.end_offset(), false, room);
     }
 }
 
-fn batch(value: usize) -> Bytes {
+fn batch(value_len: usize) -> Bytes {
     let mut batch = BatchBuilder::new(BatchSettings::default());
-    batch.append(None, Some(&vec![0; value]), &[], Timestamp(1));
+    batch.append(None, Some(&vec![0; value_len]), &[], Timestamp(1));
     Bytes::from(batch.build().unwrap().to_vec())
 }
 
 #[test]
 fn a_fetch_is_woken_when_all_partitions_together_have_enough() {
-    let cases = [Case::new(1 << 20), Case::new(1 << 20)];
+    let partitions = [Case::new(1 << 20), Case::new(1 << 20)];
     let fetch = DelayedFetch::new(FetchIsolation::HighWatermark, 2);
-    cases.iter().enumerate().for_each(|(at, case)| case.fetches.park(&fetch, at));
-    cases[0].append(100);
+    partitions.iter().enumerate().for_each(|(at, partition)| partition.fetches.park(&fetch, at));
+    partitions[0].append(100);
     assert!(fetch.is_woken(), "a fetch that has not read yet should be woken by any new record");
-    cases.iter().enumerate().for_each(|(at, case)| case.plan(&fetch, at, 1000));
+    partitions.iter().enumerate().for_each(|(at, partition)| partition.plan(&fetch, at, 1000));
     fetch.set_missing(400);
-    cases[0].append(200);
-    cases[1].append(199);
+    partitions[0].append(200);
+    partitions[1].append(199);
     assert!(!fetch.is_woken(), "the fetch should still wait for one more byte");
-    cases[1].append(100);
+    partitions[1].append(100);
     assert!(fetch.is_woken());
 }
 
 #[test]
 fn only_bytes_that_fit_into_the_response_count_towards_min_bytes() {
-    let case = Case::new(1 << 20);
+    let partition = Case::new(1 << 20);
     let fetch = DelayedFetch::new(FetchIsolation::LogEnd, 1);
-    case.fetches.park(&fetch, 0);
-    case.plan(&fetch, 0, 250);
+    partition.fetches.park(&fetch, 0);
+    partition.plan(&fetch, 0, 250);
     fetch.set_missing(400);
-    (0..10).for_each(|_| case.append(200));
+    (0..10).for_each(|_| partition.append(200));
     assert!(!fetch.is_woken());
-    case.fetches.wake();
+    partition.fetches.wake();
     assert!(fetch.is_woken(), "changes other than appends should wake the fetch");
     // Leave no room in the response. An append must then not wake the fetch, although it lacks only one byte.
-    case.plan(&fetch, 0, 0);
+    partition.plan(&fetch, 0, 0);
     fetch.set_missing(1);
-    case.append(200);
+    partition.append(200);
     assert!(!fetch.is_woken());
 }
 
 #[test]
-fn records_in_a_new_segment_wake_the_fetch() {
-    let case = Case::new(1000);
+fn a_new_segment_wakes_a_fetch_only_if_it_already_has_records() {
+    let partition = Case::new(1000);
     let fetch = DelayedFetch::new(FetchIsolation::HighWatermark, 1);
-    case.fetches.park(&fetch, 0);
-    case.append(900);
-    case.plan(&fetch, 0, 1 << 20);
+    partition.fetches.park(&fetch, 0);
+    partition.append(900);
+    partition.plan(&fetch, 0, 1 << 20);
     fetch.set_missing(10_000);
+    // The first append woke the fetch. Calling `is_woken` clears that wake-up.
     assert!(fetch.is_woken());
-    case.append(900);
+    partition.append(900);
     assert!(!fetch.is_woken(), "a new segment should not wake a fetch that has no records yet");
-    case.append(900);
+    partition.append(900);
     assert!(fetch.is_woken(), "the fetch should be woken, since a response cannot span two segments");
 }
 
@@ -106,7 +108,7 @@ fn completed_fetches_are_removed() {
 }
 
 #[test]
-fn a_connection_cannot_use_up_the_limit() {
+fn greedy_connections_cannot_use_up_the_delayed_fetch_limit() {
     let limit = DelayedFetchLimit::default();
     let session = Session::new([127, 0, 0, 1].into(), "PLAINTEXT".into(), SecurityProtocol::Plaintext);
     let connection = || Session { delayed_partitions: Arc::default(), ..session.clone() };

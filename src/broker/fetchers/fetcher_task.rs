@@ -29,9 +29,9 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
         let now = host::clock::uptime();
         let (request, wake) = {
             let mut fetcher = leader.fetcher.lock();
-            if let Some(free) = node.throttles.follower.free_at() {
+            if let Some(throttle_end) = node.throttles.follower.free_at() {
                 // Delay throttled partitions by no more than the maximum backoff: the quota may be raised meanwhile.
-                let until = free.min(node.backoff().at_most());
+                let until = throttle_end.min(node.backoff().at_most());
                 let is_throttled = |(topic, index): TopicIdPartition| {
                     node.partitions.get(topic, index).is_some_and(|it| it.is_follower_throttled())
                 };
@@ -44,23 +44,23 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // The first fetch after connecting or after an interruption does not wait for records, so that a fetch session
-        // is established quickly. The session is needed to interrupt later long polls without reconnecting.
-        let is_short = connection.is_none() || is_interrupted;
-        let step = async {
+        // Adding a partition interrupts a long poll; without a fetch session, that means reconnecting. To get a session
+        // quickly, the first fetch after connecting or after an interruption does not wait for records.
+        let is_short_poll = connection.is_none() || is_interrupted;
+        let round_trip = async {
             if connection.is_none() {
                 connection = Some(connect(&node, leader.node).await?);
             }
             let Some(connection) = &mut connection else { return Err(io::ErrorKind::NotConnected.into()) };
-            let ready_ms = if is_short { Some(0) } else { wake.map(|wake| wake.ms_since(now)) };
+            let ready_ms = if is_short_poll { Some(0) } else { wake.map(|wake| wake.ms_since(now)) };
             let fetch = request::fetch(&node, &request, ready_ms);
             connection.call::<FetchRequest>(&fetch, deadline(&node)).await
         };
         let outcome = tokio::select! {
             biased;
-            outcome = step => Some(outcome),
+            outcome = round_trip => Some(outcome),
             // Interrupt the long poll, so that a newly added partition is fetched at once.
-            () = leader.changed.notified(), if !is_short => None,
+            () = leader.changed.notified(), if !is_short_poll => None,
         };
         is_interrupted = outcome.is_none();
         match outcome {
@@ -128,8 +128,8 @@ impl LeaderFetcher {
     /// Handles a fetch response. Returns the partitions whose fetch offset is out of range, with their leader epochs.
     /// The caller must fetch the leader's start and end offsets for these partitions.
     fn handle_response(&self, node: &Node, response: FetchResponse) -> Vec<(TopicIdPartition, LeaderEpoch)> {
-        let reply = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };
-        if let Err(error) = self.fetcher.lock().on_response(reply) {
+        let status = SessionStatus { error: request::error(response.error_code), session_id: response.session_id };
+        if let Err(error) = self.fetcher.lock().on_response(status) {
             tracing::debug!(leader = %self.node, error = error.name(), "the leader rejected the fetch; a new fetch session starts");
             return Vec::new();
         }

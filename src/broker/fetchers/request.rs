@@ -1,4 +1,4 @@
-//! Encodes the requests of a follower and reads the responses (Fetch v17, ListOffsets).
+//! Builds the requests of a follower and reads the responses (Fetch v17, ListOffsets).
 
 use indexmap::IndexMap;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
@@ -11,9 +11,9 @@ use replication::follower::{FetchRequestData, PartitionRequest, PartitionRespons
 use crate::node::Node;
 use crate::text::topic_name;
 
-/// Returns the Fetch request. `ready_ms` caps its `max_wait_ms`, so that the fetch returns by the time another
-/// partition's backoff ends.
-pub fn fetch(node: &Node, request: &FetchRequestData, ready_ms: Option<i64>) -> FetchRequest {
+/// Returns the Fetch request. `wait_limit_ms` caps its `max_wait_ms`, for example so that the fetch returns in time
+/// to retry a partition that is backing off.
+pub fn fetch(node: &Node, request: &FetchRequestData, wait_limit_ms: Option<i64>) -> FetchRequest {
     let config = node.config();
     let replication = &config.replication;
     // Group only adjacent partitions by topic, to keep their order. A topic may thus be listed more than once.
@@ -29,11 +29,11 @@ pub fn fetch(node: &Node, request: &FetchRequestData, ready_ms: Option<i64>) -> 
     for (topic, index) in &request.forgotten {
         forgotten.entry(*topic).or_default().push(index.0);
     }
-    let ready_ms = ready_ms.map_or(i32::MAX, |ms| i32::try_from(ms.max(1)).unwrap_or(i32::MAX));
+    let wait_limit_ms = wait_limit_ms.map_or(i32::MAX, |ms| i32::try_from(ms.max(1)).unwrap_or(i32::MAX));
     let state = ReplicaState::default().with_replica_id(BrokerId(node.id().0)).with_replica_epoch(node.epoch().0);
     FetchRequest::default()
         .with_replica_state(state)
-        .with_max_wait_ms(replication.fetch_wait_max_ms.min(ready_ms))
+        .with_max_wait_ms(replication.fetch_wait_max_ms.min(wait_limit_ms))
         .with_min_bytes(replication.fetch_min_bytes)
         .with_max_bytes(replication.fetch_response_max_bytes)
         .with_session_id(request.session_id)
@@ -82,18 +82,18 @@ pub fn partition_response(data: &PartitionData) -> PartitionResponse {
     }
 }
 
-/// Returns a follower's ListOffsets request for the earliest (`time` -2) or latest (-1) offset of a partition.
+/// Returns a follower's ListOffsets request for the earliest (timestamp -2) or latest (-1) offset of a partition.
 pub fn offsets(
     node: NodeId,
     topic: &TopicName,
     index: PartitionIndex,
     epoch: LeaderEpoch,
-    time: i64,
+    timestamp: i64,
 ) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition::default()
         .with_partition_index(index.0)
         .with_current_leader_epoch(epoch.0)
-        .with_timestamp(time);
+        .with_timestamp(timestamp);
     let topic = ListOffsetsTopic::default().with_name(topic_name(topic)).with_partitions(vec![partition]);
     ListOffsetsRequest::default().with_replica_id(BrokerId(node.0)).with_topics(vec![topic])
 }

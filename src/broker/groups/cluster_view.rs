@@ -16,59 +16,59 @@ pub fn update(
     delta: Option<&Delta>,
 ) -> Option<Arc<ClusterView>> {
     // Start from a copy of the previous view to keep its change counters, which coordinators use to detect changes.
-    let mut now = before.clone();
-    now.consumer_assignment_interval_ms = Some(node.groups.consumer_assignment_interval_ms);
+    let mut view = before.clone();
+    view.consumer_assignment_interval_ms = Some(node.groups.consumer_assignment_interval_ms);
     match delta {
         // Update incrementally only if no broker has changed: a broker's new rack may affect any topic.
         Some(delta) if delta.brokers.is_empty() => {
             for id in delta.topics.keys() {
-                match (image.topic_by_id(*id), now.name(*id).cloned()) {
-                    (Some(topic), _) => now.insert(topic.name.clone(), describe(image, topic)),
-                    (None, Some(name)) => now.remove(&name),
+                match (image.topic_by_id(*id), view.name(*id).cloned()) {
+                    (Some(topic), _) => view.insert(topic.name.clone(), describe(image, topic)),
+                    (None, Some(name)) => view.remove(&name),
                     (None, None) => {}
                 }
             }
             for resource in delta.configs.iter().filter(|resource| resource.kind == ResourceType::GROUP) {
-                configure(&mut now, node, image, resource);
+                configure(&mut view, node, image, resource);
             }
         }
         _ => {
             for (name, topic) in before.topics() {
                 if image.topic_by_id(topic.id).is_none() {
-                    now.remove(name);
+                    view.remove(name);
                 }
             }
             for topic in image.topics() {
-                now.insert(topic.name.clone(), describe(image, topic));
+                view.insert(topic.name.clone(), describe(image, topic));
             }
-            now.configs = groups::Map::default();
+            view.configs = groups::Map::default();
             for resource in image.configs.keys().filter(|resource| resource.kind == ResourceType::GROUP) {
-                configure(&mut now, node, image, resource);
+                configure(&mut view, node, image, resource);
             }
         }
     }
-    if now == *before {
+    if view == *before {
         return None;
     }
-    now.version = offset;
-    Some(Arc::new(now))
+    view.version = offset;
+    Some(Arc::new(view))
 }
 
 fn describe(image: &Image, topic: &metadata::Topic) -> Topic {
     let racks = topic.partitions.values().map(|partition| {
-        let of = partition.replicas.iter().filter_map(|replica| image.brokers.get(replica)?.rack.as_deref());
-        of.map(Arc::from).collect()
+        let replica_racks = partition.replicas.iter().filter_map(|replica| image.brokers.get(replica)?.rack.as_deref());
+        replica_racks.map(Arc::from).collect()
     });
     Topic { id: topic.id, racks: racks.collect() }
 }
 
 fn configure(view: &mut ClusterView, node: &NodeConfig, image: &Image, resource: &ConfigResource) {
-    let Some(set) = image.config(resource) else {
+    let Some(settings) = image.config(resource) else {
         view.configs.remove_mut(&resource.name);
         return;
     };
     let number = |key: &str| {
-        let value = set.get(key)?.parse().ok()?;
+        let value = settings.get(key)?.parse().ok()?;
         i32::try_from(config::bounded_group_value(node, key, value)).ok()
     };
     let config = GroupConfig {

@@ -79,7 +79,7 @@ impl CoordinatorShard for Groups {
 
     fn encode<'a>(record: &Record, out: &'a mut BytesMut) -> Result<EncodedRecord<'a>, String> {
         let (key, value) = record.encode(out).map_err(|error| error.to_string())?;
-        let of = |producer: ProducerIdAndEpoch| BatchSettings {
+        let transactional = |producer: ProducerIdAndEpoch| BatchSettings {
             producer_id: producer.id,
             producer_epoch: producer.epoch,
             is_transactional: true,
@@ -87,8 +87,8 @@ impl CoordinatorShard for Groups {
         };
         let batch = match record.batch() {
             BatchKind::Plain => BatchSettings::default(),
-            BatchKind::Transactional(producer) => of(producer),
-            BatchKind::Marker { producer, .. } => BatchSettings { is_control: true, ..of(producer) },
+            BatchKind::Transactional(producer) => transactional(producer),
+            BatchKind::Marker { producer, .. } => BatchSettings { is_control: true, ..transactional(producer) },
         };
         Ok(EncodedRecord { key, value, batch })
     }
@@ -99,7 +99,8 @@ impl CoordinatorShard for Groups {
             let marker = EndTransactionMarker::of(batch).map_err(|error| error.to_string())?;
             return Ok(marker.map(|end| Record::EndTransaction(producer, end.commit, end.coordinator_epoch)));
         }
-        let read = Record::decode(record.key.unwrap_or_default(), record.value).map_err(|error| error.to_string())?;
-        Ok(read.map(|read| if batch.is_transactional() { read.in_transaction(producer) } else { read }))
+        let decoded =
+            Record::decode(record.key.unwrap_or_default(), record.value).map_err(|error| error.to_string())?;
+        Ok(decoded.map(|decoded| if batch.is_transactional() { decoded.in_transaction(producer) } else { decoded }))
     }
 }

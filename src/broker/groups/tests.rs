@@ -1,4 +1,4 @@
-//! Group coordinators on a running broker: loading, deleted topics, and followers that do not replicate.
+//! Group coordinators on a running broker: loading, deleted topics, timeouts, and config changes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! AddOffsetsToTxn v0 to v4: adds a group's partition of `__consumer_offsets` to a transaction, before TxnOffsetCommit
-//! (KIP-98). Clients with transaction version 2 do not send it.
+//! (KIP-98). Clients with transaction version 2 do not send AddOffsetsToTxn.
 
 use std::collections::BTreeSet;
 

@@ -41,13 +41,13 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
         context: &Context,
         request: AddPartitionsToTxnRequest,
     ) -> HandlerResponse<AddPartitionsToTxnResponse, FileSlice> {
-        let (has_many, rights) = (context.has_many_transactions(), self.authorization(context));
+        let (is_batched, rights) = (context.has_many_transactions(), self.authorization(context));
         // The batched versions (v4 and later) are for brokers only, so they require ClusterAction.
-        if has_many && !rights.cluster(AclOperation::ClusterAction) {
+        if is_batched && !rights.cluster(AclOperation::ClusterAction) {
             let error = ErrorCode::ClusterAuthorizationFailed.code();
             return AddPartitionsToTxnResponse::default().with_error_code(error).into();
         }
-        let transactions = if has_many {
+        let transactions = if is_batched {
             request.transactions
         } else {
             let transaction = AddPartitionsToTxnTransaction::default()
@@ -56,30 +56,30 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
                 .with_producer_epoch(request.v3_and_below_producer_epoch);
             vec![transaction.with_topics(request.v3_and_below_topics)]
         };
-        let version = if has_many { TransactionVersion::V2 } else { TransactionVersion::V0 };
+        let version = if is_batched { TransactionVersion::V2 } else { TransactionVersion::V0 };
         let pending: Vec<_> = transactions
             .into_iter()
             .map(|transaction| {
                 let id = transaction.transactional_id.clone();
-                (id, self.add_partitions(transaction, version, (!has_many).then_some(&rights)))
+                (id, self.add_partitions(transaction, version, (!is_batched).then_some(&rights)))
             })
             .collect();
         let context = context.clone();
-        let deadline = has_many.then(|| monotonic().plus(MAX_BATCH_WAIT));
+        let deadline = is_batched.then(|| monotonic().plus(MAX_BATCH_WAIT));
         HandlerResponse::from_future(async move {
             let mut results = Vec::with_capacity(pending.len());
             for (id, pending) in pending {
                 results.push((id, pending.results(&context, deadline).await));
             }
-            respond(has_many, results).into()
+            respond(is_batched, results).into()
         })
         .await
     }
 }
 
 impl Node {
-    /// Sends the partitions of one transaction to its coordinator. Sends nothing if a partition does not exist or the
-    /// client is not authorized. `rights` is `None` for brokers, which may add any partition.
+    /// Asks the coordinator to add or verify the partitions of one transaction. Sends nothing if a partition does not
+    /// exist or the client is not authorized. `rights` is `None` for brokers, which may add any partition.
     fn add_partitions(
         &self,
         transaction: AddPartitionsToTxnTransaction,
@@ -164,12 +164,12 @@ fn partitions(topics: &[AddPartitionsToTxnTopic]) -> BTreeSet<TopicPartition> {
     partitions.collect()
 }
 
-fn respond(has_many: bool, results: Vec<(TransactionalId, Results)>) -> AddPartitionsToTxnResponse {
+fn respond(is_batched: bool, results: Vec<(TransactionalId, Results)>) -> AddPartitionsToTxnResponse {
     let mut results = results.into_iter().map(|(id, results)| {
         AddPartitionsToTxnResult::default().with_transactional_id(id).with_topic_results(topics(results))
     });
     let response = AddPartitionsToTxnResponse::default();
-    if has_many {
+    if is_batched {
         return response.with_results_by_transaction(results.collect());
     }
     response.with_results_by_topic_v3_and_below(results.next().unwrap_or_default().topic_results)

@@ -1,4 +1,4 @@
-//! GetTelemetrySubscriptions v0 and PushTelemetry v0 (KIP-714). Clients push their own metrics, which the broker
+//! GetTelemetrySubscriptions v0 and PushTelemetry v0 (KIP-714). Clients push their metrics, which the broker
 //! exports alongside its own.
 
 use kafka_protocol::messages::{

@@ -30,7 +30,7 @@ impl Handle<ConsumerGroupDescribeRequest> for Node {
         request: ConsumerGroupDescribeRequest,
     ) -> HandlerResponse<ConsumerGroupDescribeResponse, FileSlice> {
         let (is_supported, rights) = (self.has_consumer_groups(), self.authorization(context));
-        let operations = request.include_authorized_operations;
+        let wants_operations = request.include_authorized_operations;
         let wants_history = own_fields::is_requested::<GroupHistory>(&request.unknown_tagged_fields);
         let mut list = ListResponse::new::<ConsumerGroupDescribeResponse>(context, request.group_ids.len());
         let Some(node) = self.me() else { return HandlerResponse::Close };
@@ -59,7 +59,7 @@ impl Handle<ConsumerGroupDescribeRequest> for Node {
                     described =
                         failed(described.group_id, ApiError { code: ErrorCode::TopicAuthorizationFailed, message });
                 }
-                if operations && described.error_code == 0 {
+                if wants_operations && described.error_code == 0 {
                     described.authorized_operations = rights.operations(ResourceType::Group, &described.group_id);
                 }
                 if wants_history && described.error_code == 0 {
@@ -73,7 +73,7 @@ impl Handle<ConsumerGroupDescribeRequest> for Node {
     }
 }
 
-/// Returns true if the client may describe all topics that are assigned to members.
+/// Returns true if the client may describe all topics in the members' current and target assignments.
 fn may_describe_topics(group: &DescribedGroup, rights: &Authorization) -> bool {
     let assignments = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
     let topics: BTreeSet<&str> =

@@ -1,6 +1,6 @@
-//! DescribeDelegationToken v1 to v3, and the requests to create, renew and expire tokens, which are forwarded to the
-//! controller (KIP-48, KIP-373). The broker first checks that the connection may request tokens, because the controller
-//! does not know the client's security protocol.
+//! Delegation tokens (KIP-48, KIP-373). The broker handles DescribeDelegationToken v1 to v3 itself, and forwards the
+//! requests to create, renew and expire tokens to the controller. It first checks that the connection may request
+//! tokens, because the controller does not know the client's security protocol.
 
 use kafka_protocol::messages::describe_delegation_token_response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,
@@ -96,13 +96,13 @@ impl Handle<DescribeDelegationTokenRequest> for Node {
             let owners = owners.iter().map(|it| format!("{}:{}", &*it.principal_type, &*it.principal_name));
             owners.collect::<Vec<String>>()
         });
-        let (rights, requester) = (self.authorization(context), context.session().principal.to_string());
+        let (rights, caller) = (self.authorization(context), context.session().principal.to_string());
         let is_visible = |token: &DelegationTokenRecord| {
             let concerns = |principal: &String| {
                 token.owner == *principal || token.requester == *principal || token.renewers.contains(principal)
             };
             owners.as_ref().is_none_or(|owners| owners.iter().any(concerns))
-                && (concerns(&requester)
+                && (concerns(&caller)
                     || rights.allows(AclOperation::Describe, ResourceType::DelegationToken, &token.token_id)
                     || rights.allows(AclOperation::DescribeTokens, ResourceType::User, &token.owner))
         };

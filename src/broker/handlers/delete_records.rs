@@ -20,7 +20,7 @@ impl Handle<DeleteRecordsRequest> for Node {
         context: &Context,
         request: DeleteRecordsRequest,
     ) -> HandlerResponse<DeleteRecordsResponse, FileSlice> {
-        // If a partition is listed more than once, keep its last offset. Drop topics without partitions.
+        // If a partition is listed more than once, use the offset of its last entry. Ignore topics without partitions.
         let mut topics: IndexMap<_, IndexMap<i32, i64>> = IndexMap::new();
         for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
             let requested = topic.partitions.iter().map(|requested| (requested.partition_index, requested.offset));

@@ -53,7 +53,7 @@ struct Filter {
     /// The required entity types (`user`, `client-id` or `ip`). Each matches an exact name, the default entity
     /// (`Name(None)`), or any name.
     types: BTreeMap<String, Match>,
-    /// True if an entity must have no other types.
+    /// True to exclude entities that have a type not listed in `types`.
     is_strict: bool,
 }
 
@@ -100,8 +100,9 @@ impl Filter {
 
 impl Match {
     fn new(component: &ComponentData) -> Result<Self, ApiError> {
-        let reject =
-            |name| Err(invalid(format!("Request specified MATCH_TYPE_{name}, but also specified a match string.")));
+        let reject = |match_type| {
+            Err(invalid(format!("Request specified MATCH_TYPE_{match_type}, but also specified a match string.")))
+        };
         match (component.match_type, &component._match) {
             (0, Some(name)) => Ok(Self::Name(Some(name.to_string()))),
             (0, None) => Err(invalid("Request specified MATCH_TYPE_EXACT, but set match string to null.")),

@@ -13,7 +13,7 @@ impl Handle<DescribeConfigsRequest> for Node {
         request: DescribeConfigsRequest,
     ) -> HandlerResponse<DescribeConfigsResponse, FileSlice> {
         let (published, config) = (self.published(), self.config());
-        let rights = self.authorization(context);
-        describe(context, rights, move |resource| configs_of(&published.image, &config, resource), request).await
+        let authorization = self.authorization(context);
+        describe(context, authorization, move |resource| configs_of(&published.image, &config, resource), request).await
     }
 }

@@ -20,7 +20,7 @@ impl Handle<DescribeGroupsRequest> for Node {
         request: DescribeGroupsRequest,
     ) -> HandlerResponse<DescribeGroupsResponse, FileSlice> {
         let (knows_missing_groups, rights) = (context.knows_missing_groups(), self.authorization(context));
-        let operations = request.include_authorized_operations && context.knows_group_operations();
+        let wants_operations = request.include_authorized_operations && context.knows_group_operations();
         let wants_history = own_fields::is_requested::<GroupHistory>(&request.unknown_tagged_fields);
         let mut list = ListResponse::new::<DescribeGroupsResponse>(context, request.groups.len());
         let Some(node) = self.me() else { return HandlerResponse::Close };
@@ -38,12 +38,12 @@ impl Handle<DescribeGroupsRequest> for Node {
                         Err(error) => failed(group, error),
                     }
                 };
-                if operations && description.error_code == 0 {
+                if wants_operations && description.error_code == 0 {
                     description.authorized_operations = rights.operations(ResourceType::Group, &description.group_id);
                 }
-                // Add the rebalance history (an Ottla extension) if requested. Skip "Dead" groups, because this API
-                // also reports KIP-848 groups as "Dead". To see such a group, a client needs Describe permission on the
-                // group's topics, and this handler does not check that.
+                // Add the rebalance history (an Ottla extension) if requested. Skip "Dead" groups to avoid leaking the
+                // history of a KIP-848 group, which this API reports as "Dead". Describing such a group requires
+                // Describe permission on its topics, which this handler does not check.
                 if wants_history && description.error_code == 0 && description.group_state != *"Dead" {
                     node.add_history(&description.group_id, &rights, &mut description.unknown_tagged_fields).await;
                 }

@@ -35,8 +35,8 @@ impl Handle<DescribeLogDirs> for Node {
             }
             let mut topics: BTreeMap<TopicName, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
             for log in &dir.logs {
-                let partitions = requested.get(log.id.topic.as_str());
-                let is_requested = partitions.is_some_and(|it| it.contains(&log.id.partition.0));
+                let requested_partitions = requested.get(log.id.topic.as_str());
+                let is_requested = requested_partitions.is_some_and(|it| it.contains(&log.id.partition.0));
                 if request.0.topics.is_some() && !is_requested {
                     continue;
                 }

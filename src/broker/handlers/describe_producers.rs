@@ -22,13 +22,13 @@ impl Handle<DescribeProducersRequest> for Node {
         request: DescribeProducersRequest,
     ) -> HandlerResponse<DescribeProducersResponse, FileSlice> {
         let mut list = ListResponse::new::<DescribeProducersResponse>(context, request.topics.len());
-        let wants_producers = own_fields::is_requested::<TopicProducers>(&request.unknown_tagged_fields);
+        let wants_clients = own_fields::is_requested::<TopicProducers>(&request.unknown_tagged_fields);
         let rights = self.authorization(context);
         for topic in request.topics {
             let name_check = TopicName::check(&topic.name);
             let is_authorized = name_check.is_err() || rights.topic(AclOperation::Read, &topic.name);
-            // Apache Kafka repeats duplicate partitions in the response. If the request is long, drop the duplicates to
-            // limit the response size: a partition may have many producers.
+            // Apache Kafka repeats duplicate partitions in the response. If the partition list is long, drop the
+            // duplicates to limit the response size: a partition may have many producers.
             let (is_short, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
             let indexes = topic.partition_indexes.iter().filter(|index| is_short || seen.insert(**index));
             let mut metrics = None;
@@ -40,7 +40,7 @@ impl Handle<DescribeProducersRequest> for Node {
                 }
                 if let Err(error) = &name_check {
                     let code = ErrorCode::InvalidTopicException.code();
-                    // Omit the message in long requests: it would repeat a possibly huge topic name for each partition.
+                    // Omit the message if the partition list is long: each copy may contain a huge topic name.
                     let message = is_short.then(|| text(error.to_string()));
                     return response.with_error_code(code).with_error_message(message);
                 }
@@ -76,7 +76,7 @@ impl Handle<DescribeProducersRequest> for Node {
             });
             let partitions = partitions.collect();
             let mut topic = TopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions);
-            if let Some(metrics) = metrics.filter(|_| wants_producers) {
+            if let Some(metrics) = metrics.filter(|_| wants_clients) {
                 own_fields::insert(&mut topic.unknown_tagged_fields, &producers(&metrics));
             }
             list.push(&topic).await;
@@ -85,22 +85,22 @@ impl Handle<DescribeProducersRequest> for Node {
     }
 }
 
-/// Returns the clients that write to a topic.
+/// Returns the clients that write to a topic. Ottla reports them in a tagged field that Kafka does not have.
 fn producers(metrics: &TopicMetrics) -> TopicProducers {
-    let (now, wall) = (host::clock::uptime(), host::clock::now());
+    let (uptime, wall) = (host::clock::uptime(), host::clock::now());
     let producer = |producer: telemetry::TopicProducer| {
-        let (produced, interval_ms) = producer.recent(now);
+        let (produced, interval_ms) = producer.recent(uptime);
         TopicProducer {
             client_host: wire::java_address(producer.address),
             principal: producer.principal.to_string(),
             records: produced.records.cast_signed(),
             bytes: produced.bytes.cast_signed(),
             interval_ms,
-            last_write: Timestamp(wall.0 - now.ms_since(producer.last)),
+            last_write: Timestamp(wall.0 - uptime.ms_since(producer.last)),
             client_id: producer.client_id,
             ..TopicProducer::default()
         }
     };
-    let producers = metrics.producers.list(now).into_iter().map(producer).collect();
+    let producers = metrics.producers.list(uptime).into_iter().map(producer).collect();
     TopicProducers { producers, ..TopicProducers::default() }
 }

@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions v0: topics page by page, with eligible leader replicas (KIP-966).
+//! DescribeTopicPartitions v0: describes topics page by page, with eligible leader replicas (KIP-966).
 
 use std::collections::BTreeSet;
 
@@ -92,10 +92,10 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
 
 fn describe(image: &Image, partition: &Partition, context: &Context) -> DescribeTopicPartitionsResponsePartition {
     let offline = partition.replicas.iter().filter(|replica| !is_online(image, partition, **replica, context));
-    let is_reachable = is_reachable(image, partition.leader, context);
+    let is_leader_reachable = is_reachable(image, partition.leader, context);
     // Unlike in Metadata, set no error code for a partition without a leader (`KRaftMetadataCache`).
     DescribeTopicPartitionsResponsePartition::default()
-        .with_leader_id(BrokerId(if is_reachable { partition.leader.0 } else { -1 }))
+        .with_leader_id(BrokerId(if is_leader_reachable { partition.leader.0 } else { -1 }))
         .with_leader_epoch(partition.leader_epoch.0)
         .with_replica_nodes(ids(&partition.replicas))
         .with_isr_nodes(ids(&partition.isr))

@@ -55,8 +55,8 @@ fn failed(error: ErrorCode) -> TransactionState {
 /// Describes a transaction, without topics that the client is not authorized to describe.
 fn describe(transaction: &Transaction, rights: &Authorization) -> TransactionState {
     let mut topics: BTreeMap<&TopicName, Vec<i32>> = BTreeMap::new();
-    for at in &transaction.partitions {
-        topics.entry(&at.topic).or_default().push(at.partition.0);
+    for topic_partition in &transaction.partitions {
+        topics.entry(&topic_partition.topic).or_default().push(topic_partition.partition.0);
     }
     topics.retain(|name, _| rights.topic(AclOperation::Describe, name));
     let topic = |(name, partitions)| TopicData::default().with_topic(topic_name(name)).with_partitions(partitions);

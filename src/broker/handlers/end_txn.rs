@@ -17,7 +17,7 @@ impl Handle<EndTxnRequest> for Node {
         if !self.authorization(context).transactional_id(AclOperation::Write, id) {
             return failed(ErrorCode::TransactionalIdAuthorizationFailed).into();
         }
-        let is_version_2 = context.knows_transaction_version_2();
+        let is_transaction_v2 = context.knows_transaction_version_2();
         let end = EndTxn {
             id: id.into(),
             producer: ProducerIdAndEpoch {
@@ -25,7 +25,7 @@ impl Handle<EndTxnRequest> for Node {
                 epoch: ProducerEpoch(request.producer_epoch),
             },
             commit: request.committed,
-            version: if is_version_2 { TransactionVersion::V2 } else { TransactionVersion::V0 },
+            version: if is_transaction_v2 { TransactionVersion::V2 } else { TransactionVersion::V0 },
         };
         let context = context.clone();
         coordinator_response(self.send_to_transaction(id, Request::EndTxn(end)), move |result| {

@@ -23,8 +23,8 @@ const NO_ROOM_DELAY: Duration = Duration::from_millis(100);
 impl Handle<FetchRequest> for Node {
     async fn handle(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
         // Move fetches with many partitions off the network thread. Count the partitions in the fetch session, because
-        // an incremental request lists only some of them. Never move an authorized follower's fetch: it could queue
-        // behind other expensive requests and delay acks=all writes.
+        // an incremental request lists only some of them. Keep an authorized follower's fetch on the network thread:
+        // otherwise it could queue behind other expensive requests and delay acks=all writes.
         let is_follower = replica_of(&request) >= 0 && self.may_replicate(context);
         let is_long = !is_follower && self.sessions.size_of(request.session_id) > LONG_REQUEST_ENTRIES;
         if !is_long {
@@ -42,9 +42,8 @@ fn replica_of(request: &FetchRequest) -> i32 {
     request.replica_id.0.max(request.replica_state.replica_id.0)
 }
 
-fn session_request(context: &Context, request: FetchRequest, follower: i32) -> fetch_sessions::SessionRequest {
-    // Returns a function that makes the partition keys of one topic. The keys share one copy of the topic name, which
-    // may be long.
+fn session_request(context: &Context, request: FetchRequest, replica_id: i32) -> fetch_sessions::SessionRequest {
+    // The partition keys of a topic share one copy of its name, which may be long.
     let keys_of = |name: &str, id: uuid::Uuid| {
         let topic = match context.topics_by_id() {
             true => TopicKey::Id(TopicId::from(id)),
@@ -74,7 +73,7 @@ fn session_request(context: &Context, request: FetchRequest, follower: i32) -> f
         session_id: request.session_id,
         epoch: request.session_epoch,
         uses_topic_ids: context.topics_by_id(),
-        from_follower: follower >= 0,
+        from_follower: replica_id >= 0,
         partitions,
         forgotten: forgotten.collect(),
     }
@@ -83,12 +82,12 @@ fn session_request(context: &Context, request: FetchRequest, follower: i32) -> f
 impl Node {
     fn fetch(&self, context: &Context, request: FetchRequest) -> HandlerResponse<FetchResponse, FileSlice> {
         let params = self.params(context, &request);
-        let follower = replica_of(&request);
-        context.session().is_follower.store(follower >= 0, Relaxed);
+        let replica_id = replica_of(&request);
+        context.session().is_follower.store(replica_id >= 0, Relaxed);
         // A follower whose partitions have changed opens a new session, even if its previous fetch is still parked.
         // Detect this case, so that the parked fetch can be woken below.
-        let replaces_session = follower >= 0 && request.session_id != 0 && request.session_epoch == INITIAL_EPOCH;
-        let session = match self.sessions.begin(session_request(context, request, follower), host::clock::now()) {
+        let replaces_session = replica_id >= 0 && request.session_id != 0 && request.session_epoch == INITIAL_EPOCH;
+        let session = match self.sessions.begin(session_request(context, request, replica_id), host::clock::now()) {
             Ok(session) => session,
             Err(error) => {
                 let response = fetch::Response { error: Some(error), session_id: 0, topics: vec![], endpoints: vec![] };
@@ -97,20 +96,21 @@ impl Node {
         };
         let mut partitions: Vec<FetchPartition> =
             session.partitions().iter().map(|(key, requested)| self.fetch_partition(key, requested)).collect();
-        self.authorize_fetch(context, &session, &mut partitions, follower >= 0);
+        self.authorize_fetch(context, &session, &mut partitions, replica_id >= 0);
         self.resolve_topic_names(session.session_id());
         if replaces_session {
-            let led_partitions =
+            let hosted_partitions =
                 partitions.iter().filter_map(|partition| self.partitions.get(partition.topic, partition.index));
-            led_partitions.for_each(|partition| partition.follower_fetches.wake());
+            hosted_partitions.for_each(|partition| partition.follower_fetches.wake());
         }
         let mut fetched = self.read_now(&partitions, &params);
         self.replace_stale_topic_ids(&session, &mut fetched);
         if fetched.is_enough(&params) {
-            return self.fetch_response(context, &session, follower >= 0, fetched);
+            return self.fetch_response(context, &session, replica_id >= 0, fetched);
         }
-        let Some(permit) = self.delayed_fetch_limit.acquire(context.session(), partitions.len(), follower >= 0) else {
-            let response = self.fetch_response(context, &session, follower >= 0, fetched);
+        let Some(permit) = self.delayed_fetch_limit.acquire(context.session(), partitions.len(), replica_id >= 0)
+        else {
+            let response = self.fetch_response(context, &session, replica_id >= 0, fetched);
             let wait = Duration::from_millis(params.max_wait_ms).min(NO_ROOM_DELAY);
             return HandlerResponse::Later(Box::pin(async move {
                 host::task::sleep(wait).await;
@@ -121,28 +121,28 @@ impl Node {
         let Some(node) = self.me() else { return HandlerResponse::Close };
         let context = context.clone();
         HandlerResponse::Later(Box::pin(async move {
-            let session_id = if follower >= 0 { session.session_id() } else { 0 };
+            let session_id = if replica_id >= 0 { session.session_id() } else { 0 };
             let is_replaced = || session_id != 0 && !node.sessions.has(session_id);
             let mut fetched = node.read_when_ready(&partitions, &params, is_replaced).await;
             drop(permit);
             // An unknown topic id here means that the topic was deleted while the fetch was parked. Report
             // UNKNOWN_TOPIC_OR_PARTITION instead of UNKNOWN_TOPIC_ID.
             fetched.replace_unknown_topic_ids(|_| ErrorCode::UnknownTopicOrPartition);
-            node.fetch_response(&context, &session, follower >= 0, fetched)
+            node.fetch_response(&context, &session, replica_id >= 0, fetched)
         }))
     }
 
     fn params(&self, context: &Context, request: &FetchRequest) -> FetchParams {
-        let follower = replica_of(request);
-        let quota = if follower < 0 { self.quotas.max_fetch_bytes(context) } else { i32::MAX };
+        let replica_id = replica_of(request);
+        let quota = if replica_id < 0 { self.quotas.max_fetch_bytes(context) } else { i32::MAX };
         let max_bytes = request.max_bytes.min(self.config().fetch.max_bytes).min(quota).max(0);
         FetchParams {
             committed_only: request.isolation_level == 1,
-            reader: match follower {
-                0.. => Reader::Follower(NodeId(follower), BrokerEpoch(request.replica_state.replica_epoch)),
+            reader: match replica_id {
+                0.. => Reader::Follower(NodeId(replica_id), BrokerEpoch(request.replica_state.replica_epoch)),
                 _ => Reader::Consumer { from_followers: context.reads_from_followers() },
             },
-            client_rack: if follower < 0 { self.client_rack(context, &request.rack_id) } else { None },
+            client_rack: if replica_id < 0 { self.client_rack(context, &request.rack_id) } else { None },
             by_id: context.topics_by_id(),
             max_bytes: max_bytes as usize,
             min_bytes: request.min_bytes.clamp(0, max_bytes) as usize,
@@ -234,9 +234,9 @@ impl Node {
             });
             // Send an empty list of aborted transactions for unknown and unauthorized topics. For other errors, the
             // list stays null.
-            let unknown =
+            let unknown_or_unauthorized =
                 [ErrorCode::UnknownTopicOrPartition, ErrorCode::UnknownTopicId, ErrorCode::TopicAuthorizationFailed];
-            if partition.error.is_some_and(|error| unknown.contains(&error)) {
+            if partition.error.is_some_and(|error| unknown_or_unauthorized.contains(&error)) {
                 partition.aborted = Some(Vec::new());
             }
             partition.current_leader = partition.current_leader.filter(|_| context.has_current_leader());

@@ -115,7 +115,7 @@ impl Node {
         }
         let leader = leader_for(&self.published().image, topic, key);
         let alive = self.alive_brokers(context).into_iter();
-        let mut broker = alive.filter(|broker| Some(broker.node) == leader);
-        broker.next().ok_or(ErrorCode::CoordinatorNotAvailable)
+        let mut matching = alive.filter(|broker| Some(broker.node) == leader);
+        matching.next().ok_or(ErrorCode::CoordinatorNotAvailable)
     }
 }

@@ -1,4 +1,4 @@
-//! InitProducerId v0 to v5: allocates producer ids for idempotent producers, and initializes transactional ones
+//! InitProducerId v0 to v5: allocates producer ids for idempotent producers, and initializes transactional producers
 //! (KIP-98, KIP-360).
 
 use kafka_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
@@ -40,8 +40,8 @@ impl Handle<InitProducerIdRequest> for Node {
             return respond(Err(ErrorCode::InvalidRequest)).into();
         }
         let Some(id) = request.transactional_id else {
-            let id = self.next_producer_id().await;
-            return respond(id.map(|id| ProducerIdAndEpoch { id, epoch: ProducerEpoch(0) })).into();
+            let allocated = self.next_producer_id().await;
+            return respond(allocated.map(|id| ProducerIdAndEpoch { id, epoch: ProducerEpoch(0) })).into();
         };
         let init = InitProducerId {
             id: id.as_str().into(),

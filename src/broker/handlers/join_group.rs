@@ -19,7 +19,7 @@ impl Handle<JoinGroupRequest> for Node {
         context: &Context,
         request: JoinGroupRequest,
     ) -> HandlerResponse<JoinGroupResponse, FileSlice> {
-        let knows_null = context.knows_null_protocol();
+        let protocol_is_nullable = context.knows_null_protocol();
         let (group, member) = (request.group_id.to_string(), request.member_id.to_string());
         let reason = reason(request.reason.as_deref());
         let pending = if !self.authorization(context).group(AclOperation::Read, &group) {
@@ -39,7 +39,7 @@ impl Handle<JoinGroupRequest> for Node {
                 let JoinGroupResult { member, generation, .. } = &joined;
                 tracing::info!(group, member, generation, ?reason, "a member has joined its group");
             }
-            to_response(joined, knows_null)
+            to_response(joined, protocol_is_nullable)
         })
     }
 }
@@ -70,7 +70,7 @@ fn to_group_request(context: &Context, request: JoinGroupRequest, reason: Option
     }
 }
 
-fn to_response(joined: JoinGroupResult, knows_null: bool) -> JoinGroupResponse {
+fn to_response(joined: JoinGroupResult, protocol_is_nullable: bool) -> JoinGroupResponse {
     let members = joined.members.into_iter().map(|member| {
         JoinGroupResponseMember::default()
             .with_member_id(text(member.member))
@@ -78,7 +78,7 @@ fn to_response(joined: JoinGroupResult, knows_null: bool) -> JoinGroupResponse {
             .with_metadata(member.metadata)
     });
     let protocol = joined.protocol_name.filter(|_| joined.error == ErrorCode::None);
-    let protocol = if knows_null { protocol } else { Some(protocol.unwrap_or_default()) };
+    let protocol = if protocol_is_nullable { protocol } else { Some(protocol.unwrap_or_default()) };
     JoinGroupResponse::default()
         .with_error_code(joined.error.code())
         .with_generation_id(joined.generation)

@@ -45,25 +45,25 @@ impl Handle<LeaveGroupRequest> for Node {
             self.send_to_group(&request.group_id, Request::LeaveGroup(leave))
         };
         group_response(pending, move |result| {
-            let left = match result {
-                Ok(Response::LeaveGroup(left)) => left,
+            let outcome = match result {
+                Ok(Response::LeaveGroup(members)) => members,
                 Ok(_) => Err(ErrorCode::UnknownServerError),
                 Err(error) => Err(error),
             };
-            let departed = left.iter().flatten().zip(reasons.iter().map(Some).chain(std::iter::repeat(None)));
+            let with_reasons = outcome.iter().flatten().zip(reasons.iter().map(Some).chain(std::iter::repeat(None)));
             for (LeaveMemberResult { member, instance, .. }, reason) in
-                departed.filter(|(left, _)| left.error == ErrorCode::None)
+                with_reasons.filter(|(member, _)| member.error == ErrorCode::None)
             {
                 let reason = reason.and_then(Option::as_deref);
                 tracing::info!(group, member, ?instance, ?reason, "a member has left its group");
             }
-            match left {
+            match outcome {
                 Err(error) => LeaveGroupResponse::default().with_error_code(error.code()),
-                Ok(left) if in_batch => {
-                    LeaveGroupResponse::default().with_members(left.into_iter().map(to_response).collect())
+                Ok(members) if in_batch => {
+                    LeaveGroupResponse::default().with_members(members.into_iter().map(to_response).collect())
                 }
-                Ok(left) => {
-                    let error = left.first().map_or(ErrorCode::UnknownServerError, |left| left.error);
+                Ok(members) => {
+                    let error = members.first().map_or(ErrorCode::UnknownServerError, |member| member.error);
                     LeaveGroupResponse::default().with_error_code(error.code())
                 }
             }
@@ -71,9 +71,9 @@ impl Handle<LeaveGroupRequest> for Node {
     }
 }
 
-fn to_response(left: LeaveMemberResult) -> MemberResponse {
+fn to_response(result: LeaveMemberResult) -> MemberResponse {
     MemberResponse::default()
-        .with_member_id(text(left.member))
-        .with_group_instance_id(text_or_null(left.instance))
-        .with_error_code(left.error.code())
+        .with_member_id(text(result.member))
+        .with_group_instance_id(text_or_null(result.instance))
+        .with_error_code(result.error.code())
 }

@@ -1,4 +1,4 @@
-//! ListConfigResources v0 to v1: the names of resources that have configurations (KIP-1142).
+//! ListConfigResources v0 to v1: the names of configurable resources (KIP-1142).
 
 use std::collections::BTreeSet;
 
@@ -49,8 +49,8 @@ impl Handle<ListConfigResourcesRequest> for Node {
                     image.brokers.keys().map(ToString::to_string).collect()
                 }
                 _ => {
-                    let set = image.configs.keys().filter(|resource| resource.kind == kind);
-                    set.map(|resource| resource.name.clone()).collect()
+                    let configured = image.configs.keys().filter(|resource| resource.kind == kind);
+                    configured.map(|resource| resource.name.clone()).collect()
                 }
             };
             let resources = names.into_iter().map(text);

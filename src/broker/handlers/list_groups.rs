@@ -22,10 +22,10 @@ impl Handle<ListGroupsRequest> for Node {
         let is_visible =
             move |it: &GroupListing| sees_all || rights.lists(AclOperation::Describe, ResourceType::Group, &it.group);
         let filters = groups::ListGroups::new(&request.states_filter, &request.types_filter);
-        let pending = self.send_to_all_groups(&Request::ListGroups(filters));
+        let pending_results = self.send_to_all_groups(&Request::ListGroups(filters));
         HandlerResponse::from_future(async move {
             let mut response = ListGroupsResponse::default();
-            for pending in pending {
+            for pending in pending_results {
                 match group_result(pending).await {
                     Ok(Response::ListGroups(groups)) => {
                         response.groups.extend(groups.into_iter().filter(&is_visible).map(to_response));

@@ -117,12 +117,12 @@ impl Node {
             VisibleEnd::HighWatermark => log.high_watermark(),
             VisibleEnd::LogEnd => log.end_offset(),
         };
-        let storage = |error| self.read_failed(&partition.id, &error);
+        let storage_error = |error| self.read_failed(&partition.id, &error);
         // A new leader's high watermark may lag behind the previous leader's. Until it catches up, return
         // OFFSET_NOT_AVAILABLE instead of an answer that might miss committed records (KIP-207).
         let may_lag = !matches!(visible_end, VisibleEnd::LogEnd) && partition.is_high_watermark_behind();
         let unknown = || if may_lag { Err(ErrorCode::OffsetNotAvailable) } else { Ok(None) };
-        let within = |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {
+        let if_visible = |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {
             None => unknown(),
             found => Ok(found),
         };
@@ -136,8 +136,8 @@ impl Node {
             }
             // There is no tiered storage, so report these offsets as unknown (-1).
             LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Some((Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE)),
-            MAX_TIMESTAMP => within(log.max_timestamp_offset().map_err(storage)?)?,
-            time if time >= 0 => within(log.offset_for_timestamp(Timestamp(time)).map_err(storage)?)?,
+            MAX_TIMESTAMP => if_visible(log.max_timestamp_offset().map_err(storage_error)?)?,
+            time if time >= 0 => if_visible(log.offset_for_timestamp(Timestamp(time)).map_err(storage_error)?)?,
             _ => return Err(ErrorCode::UnsupportedVersion),
         })
     }

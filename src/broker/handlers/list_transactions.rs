@@ -51,22 +51,22 @@ impl Handle<ListTransactionsRequest> for Node {
         let Some(filter) = Filter::of(&request, host::clock::now()) else {
             return error(ErrorCode::InvalidRegularExpression);
         };
-        let rights = self.authorization(context);
+        let authorization = self.authorization(context);
         let pending = self.send_to_all_transactions(&Request::List);
         let unknown = request.state_filters.into_iter().filter(|state| !STATES.contains(&state.as_str()));
         let response = ListTransactionsResponse::default().with_unknown_state_filters(unknown.collect());
         HandlerResponse::from_future(async move {
-            let mut states = Vec::with_capacity(pending.len());
+            let mut partition_states = Vec::with_capacity(pending.len());
             for pending in pending {
                 match coordinator_result(pending).await {
-                    Ok(Response::List(state)) => states.push(state),
+                    Ok(Response::List(state)) => partition_states.push(state),
                     // Skip a `__transaction_state` partition that has moved: the new leader lists those transactions.
                     Err(ErrorCode::NotCoordinator) => {}
                     Ok(_) => return error(ErrorCode::UnknownServerError),
                     Err(other) => return error(other),
                 }
             }
-            match host::task::blocking(move || filter.list(&states, &rights)).await {
+            match host::task::blocking(move || filter.list(&partition_states, &authorization)).await {
                 Ok(listed) => response.with_transaction_states(listed).into(),
                 Err(_) => error(ErrorCode::UnknownServerError),
             }
@@ -100,10 +100,10 @@ impl Filter {
         })
     }
 
-    fn list(&self, states: &[State], rights: &Authorization) -> Vec<TransactionState> {
-        let all = states.iter().flat_map(State::iter);
+    fn list(&self, partition_states: &[State], authorization: &Authorization) -> Vec<TransactionState> {
+        let all = partition_states.iter().flat_map(State::iter);
         let included = all.filter(|(id, transaction)| {
-            self.includes(id, transaction) && rights.transactional_id(AclOperation::Describe, id)
+            self.includes(id, transaction) && authorization.transactional_id(AclOperation::Describe, id)
         });
         let listed = included.map(|(id, transaction)| {
             TransactionState::default()

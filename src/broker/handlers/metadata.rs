@@ -161,6 +161,7 @@ where
     }
 }
 
+/// Returns the response entry for a topic with an error. The topic may exist, as with TOPIC_AUTHORIZATION_FAILED.
 fn unknown_topic(name: Option<&TopicName>, id: TopicId, error: ErrorCode) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_error_code(error.code())
@@ -177,9 +178,9 @@ impl Node {
         create: bool,
         context: &Context,
     ) -> Vec<MetadataResponseTopic> {
-        let valid = names.iter().filter(|name| create && TopicName::check(name).is_ok());
-        let valid: Vec<_> = valid.cloned().collect();
-        let errors = auto_create(self, &valid, Some(context)).await;
+        let to_create = names.iter().filter(|name| create && TopicName::check(name).is_ok());
+        let to_create: Vec<_> = to_create.cloned().collect();
+        let errors = auto_create(self, &to_create, Some(context)).await;
         let published = self.published();
         let described = names.iter().map(|name| match published.image.topic(name).filter(|_| create) {
             Some(topic) => describe_topic(&published.image, topic, context),
@@ -200,7 +201,7 @@ impl Node {
     ) -> MetadataResponse {
         let error = ErrorCode::InvalidRequest;
         let topics = requested.iter().map(|topic| {
-            // Replace a null name with an empty one: versions without topic ids cannot encode null.
+            // Replace a null name with an empty one: responses before v12 do not allow a null name.
             let name = topic.name.as_ref().map_or_else(|| TopicName::from(""), |name| name.to_string().into());
             unknown_topic(Some(&name), topic.topic_id.into(), error)
         });

@@ -23,15 +23,14 @@ impl Handle<OffsetCommit> for Node {
         OffsetCommit(request): OffsetCommit,
     ) -> HandlerResponse<OffsetCommitResponse, FileSlice> {
         let by_id = context.topics_by_id();
-        let (rights, mut missing) = (self.authorization(context), Vec::new());
+        let (rights, mut errors) = (self.authorization(context), Vec::new());
         if !rights.group(AclOperation::Read, &request.group_id) {
             let denied = to_response(request.topics, by_id, Err(ErrorCode::GroupAuthorizationFailed));
             return OffsetCommitResponse::default().with_topics(denied).into();
         }
-        let (requested, topics) =
-            existing_topics(&self.published().image, &rights, request.topics, by_id, &mut missing);
+        let (requested, topics) = existing_topics(&self.published().image, &rights, request.topics, by_id, &mut errors);
         if topics.is_empty() {
-            return merge_topics(missing).into();
+            return merge_topics(errors).into();
         }
         let commit = groups::OffsetCommit {
             group: request.group_id.as_str().to_owned(),
@@ -44,30 +43,30 @@ impl Handle<OffsetCommit> for Node {
         };
         let pending = self.send_to_group(&request.group_id, Request::OffsetCommit(commit));
         group_response(pending, move |result| {
-            let rejected = match result {
+            let outcome = match result {
                 Ok(Response::OffsetCommit(result)) => result,
                 Ok(_) => Err(ErrorCode::UnknownServerError),
                 Err(error) => Err(error),
             };
-            let committed = to_response(requested, by_id, rejected);
-            if missing.is_empty() {
-                return OffsetCommitResponse::default().with_topics(committed);
+            let entries = to_response(requested, by_id, outcome);
+            if errors.is_empty() {
+                return OffsetCommitResponse::default().with_topics(entries);
             }
             // List unknown and unauthorized partitions first, followed by the coordinator's results.
-            missing.extend(committed);
-            merge_topics(missing)
+            errors.extend(entries);
+            merge_topics(errors)
         })
     }
 }
 
 /// Selects the partitions that exist and that the client may read. Returns them in two formats: the request's and the
-/// coordinator's. Adds error entries for all other partitions to `missing`.
+/// coordinator's. Adds error entries for all other partitions to `errors`.
 pub(super) fn existing_topics(
     image: &Image,
     rights: &Authorization,
     topics: Vec<OffsetCommitRequestTopic>,
     by_id: bool,
-    missing: &mut Vec<OffsetCommitResponseTopic>,
+    errors: &mut Vec<OffsetCommitResponseTopic>,
 ) -> (Vec<OffsetCommitRequestTopic>, Vec<CommitTopic>) {
     let (mut requested, mut commits) = (topics, Vec::new());
     commits.reserve_exact(requested.len());
@@ -78,17 +77,17 @@ pub(super) fn existing_topics(
         };
         let name = existing.map_or(topic.name.as_str(), |existing| &existing.name);
         if (existing.is_some() || !by_id) && !rights.topic(AclOperation::Read, name) {
-            missing.push(error_entry(topic, by_id, |_| true, ErrorCode::TopicAuthorizationFailed));
+            errors.push(error_entry(topic, by_id, |_| true, ErrorCode::TopicAuthorizationFailed));
             return false;
         }
         let Some(existing) = existing else {
             let error = if by_id { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
-            missing.push(error_entry(topic, by_id, |_| true, error));
+            errors.push(error_entry(topic, by_id, |_| true, error));
             return false;
         };
         let exists = |index: i32| existing.partitions.contains_key(&PartitionIndex(index));
         if topic.partitions.iter().any(|it| !exists(it.partition_index)) {
-            missing.push(error_entry(topic, by_id, |index| !exists(index), ErrorCode::UnknownTopicOrPartition));
+            errors.push(error_entry(topic, by_id, |index| !exists(index), ErrorCode::UnknownTopicOrPartition));
             topic.partitions.retain(|it| exists(it.partition_index));
         }
         let is_not_empty = !topic.partitions.is_empty();
@@ -135,9 +134,10 @@ pub(super) fn to_response(
     };
     let mut rejected = rejected.into_iter().peekable();
     let mut topics = Vec::with_capacity(requested.len());
-    for (at, topic) in requested.into_iter().enumerate() {
-        let partitions = topic.partitions.iter().enumerate().map(|(nth, requested)| {
-            let rejection = rejected.next_if(|rejection| (rejection.topic, rejection.partition) == (at, nth));
+    for (topic_position, topic) in requested.into_iter().enumerate() {
+        let partitions = topic.partitions.iter().enumerate().map(|(position, requested)| {
+            let rejection =
+                rejected.next_if(|rejection| (rejection.topic, rejection.partition) == (topic_position, position));
             partition(requested.partition_index, rejection.map_or(group_error, |rejection| rejection.error))
         });
         let partitions = partitions.collect();

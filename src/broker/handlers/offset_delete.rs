@@ -23,7 +23,7 @@ impl Handle<OffsetDeleteRequest> for Node {
             return OffsetDeleteResponse::default().with_error_code(error).into();
         }
         // Group the results by topic, so that the response lists each topic once. The map keeps insertion order, so
-        // unknown and unauthorized partitions come first.
+        // topics with unknown or unauthorized partitions come first.
         let mut results: indexmap::IndexMap<TopicName, Vec<(PartitionIndex, ErrorCode)>> = indexmap::IndexMap::new();
         let mut topics = Vec::with_capacity(request.topics.len());
         {
@@ -37,12 +37,12 @@ impl Handle<OffsetDeleteRequest> for Node {
                     false => ErrorCode::TopicAuthorizationFailed,
                 };
                 let indexes = topic.partitions.iter().map(|partition| PartitionIndex(partition.partition_index));
-                let (existing, missing): (Vec<_>, Vec<_>) = indexes.partition(|index| {
+                let (existing, rejected): (Vec<_>, Vec<_>) = indexes.partition(|index| {
                     topic_image.is_some_and(|topic_image| topic_image.partitions.contains_key(index))
                 });
-                if !missing.is_empty() {
-                    let missing = missing.into_iter().map(|index| (index, error));
-                    results.entry(name.clone()).or_default().extend(missing);
+                if !rejected.is_empty() {
+                    let rejected = rejected.into_iter().map(|index| (index, error));
+                    results.entry(name.clone()).or_default().extend(rejected);
                 }
                 if !existing.is_empty() {
                     topics.push((name, existing));

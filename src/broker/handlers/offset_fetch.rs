@@ -28,14 +28,14 @@ impl Handle<OffsetFetch> for Node {
         OffsetFetch(request): OffsetFetch,
     ) -> HandlerResponse<OffsetFetchResponse, FileSlice> {
         let Some(node) = self.me() else { return HandlerResponse::Close };
-        let (by_id, in_batch) = (context.topics_by_id(), context.fetches_many_groups());
-        let has_group_error = context.knows_error_of_group();
+        let (by_id, is_batched) = (context.topics_by_id(), context.fetches_many_groups());
+        let supports_group_error = context.knows_error_of_group();
         let stable = request.require_stable;
         let rights = self.authorization(context);
-        if !in_batch {
+        if !is_batched {
             let fetch = self.fetch_offsets(single_group(request), &rights, by_id, stable);
             return HandlerResponse::from_future(async move {
-                to_single_group_response(fetch.finish(&node, &rights, by_id).await, has_group_error).into()
+                to_single_group_response(fetch.finish(&node, &rights, by_id).await, supports_group_error).into()
             })
             .await;
         }
@@ -72,6 +72,7 @@ struct GroupFetch {
     group: GroupId,
     /// The requested topics, or `None` for all topics. Kept because v1 reports a group-level error on each partition.
     requested: Option<Vec<OffsetFetchRequestTopics>>,
+    /// Error responses for topics that have an unknown id or that the client may not describe.
     unknown: Vec<OffsetFetchResponseTopics>,
     pending: PendingGroupReply,
 }
@@ -96,11 +97,11 @@ impl Node {
         }
         let published = self.published();
         let mut unknown = Vec::new();
-        // Apache Kafka repeats duplicate partitions in the response. If the request is long, drop the duplicates to
+        // Repeat duplicate partitions in the response, as Apache Kafka does. In a long request, drop them instead to
         // limit the response size: an offset's metadata may be a thousand times the size of its request entry.
-        let requested = group.topics.iter().flatten().map(|topic| topic.partition_indexes.len()).sum::<usize>();
+        let partition_count = group.topics.iter().flatten().map(|topic| topic.partition_indexes.len()).sum::<usize>();
         let mut seen = BTreeSet::new();
-        let mut is_new = |partition| requested <= LONG_REQUEST_ENTRIES || seen.insert(partition);
+        let mut should_keep = |partition| partition_count <= LONG_REQUEST_ENTRIES || seen.insert(partition);
         let topics = group.topics.as_ref().map(|topics| {
             let mut known = Vec::with_capacity(topics.len());
             for topic in topics {
@@ -110,7 +111,7 @@ impl Node {
                     false => Some(topic.name.as_str().into()),
                 };
                 let indexes = topic.partition_indexes.iter().copied();
-                let indexes: Vec<_> = indexes.filter(|index| is_new((&topic.name, id, *index))).collect();
+                let indexes: Vec<_> = indexes.filter(|index| should_keep((&topic.name, id, *index))).collect();
                 let indexes = indexes.into_iter().map(PartitionIndex);
                 match name {
                     Some(name) if !rights.topic(AclOperation::Describe, &name) => {
@@ -156,7 +157,7 @@ impl GroupFetch {
         let response = match fetched {
             Err(error) => response.with_error_code(error.code()),
             Ok(topics) => {
-                let image = node.published();
+                let published = node.published();
                 let topics = topics.into_iter().filter_map(|mut topic| {
                     // If all topics were requested, leave out those that the client may not describe.
                     if requested.is_none() && !rights.topic(AclOperation::Describe, &topic.name) {
@@ -164,7 +165,7 @@ impl GroupFetch {
                     }
                     if by_id && topic.id.is_zero() {
                         // The coordinator returned no topic id, so look it up by name. Skip a deleted topic.
-                        topic.id = image.image.topic(&topic.name)?.id;
+                        topic.id = published.image.topic(&topic.name)?.id;
                     }
                     Some(to_topic_response(topic, by_id))
                 });
@@ -193,10 +194,10 @@ fn to_topic_response(topic: FetchedTopic, by_id: bool) -> OffsetFetchResponseTop
 
 /// Builds the response for a single group. OffsetFetch v1 has no group-level error, so there the error is set on each
 /// partition.
-fn to_single_group_response(group: GroupOffsets, has_group_error: bool) -> OffsetFetchResponse {
+fn to_single_group_response(group: GroupOffsets, supports_group_error: bool) -> OffsetFetchResponse {
     let GroupOffsets { response, requested } = group;
     let error = response.error_code;
-    if error != 0 && !has_group_error {
+    if error != 0 && !supports_group_error {
         let topics = requested.unwrap_or_default().into_iter().map(|topic| {
             let partitions = topic.partition_indexes.iter().map(|index| {
                 OffsetFetchResponsePartition::default()

@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch v2 to v4: the end offset of a leader epoch, with which clients detect truncation (KIP-101,
+//! OffsetForLeaderEpoch v2 to v4: the end offset of a leader epoch, which clients use to detect truncation (KIP-101,
 //! KIP-279, KIP-320).
 
 use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
@@ -16,9 +16,9 @@ impl Handle<OffsetForLeaderEpochRequest> for Node {
         request: OffsetForLeaderEpochRequest,
     ) -> HandlerResponse<OffsetForLeaderEpochResponse, FileSlice> {
         let rights = self.authorization(context);
-        let is_node = rights.cluster_or_resource(AclOperation::ClusterAction);
+        let has_cluster_action = rights.cluster_or_resource(AclOperation::ClusterAction);
         let topics = request.topics.into_iter().map(|topic| {
-            let is_authorized = is_node || rights.topic(AclOperation::Describe, &topic.topic);
+            let is_authorized = has_cluster_action || rights.topic(AclOperation::Describe, &topic.topic);
             let partitions = topic.partitions.iter().map(|requested| {
                 let response = EpochEndOffset::default().with_partition(requested.partition);
                 if !is_authorized {

@@ -38,6 +38,7 @@ struct ProduceError {
     error: ErrorCode,
     log_start_offset: i64,
     message: Option<String>,
+    /// The invalid records: the index of each in its batch, and its error message.
     records: Vec<(i32, Option<String>)>,
 }
 
@@ -280,7 +281,7 @@ impl Node {
     }
 }
 
-/// Returns false for errors that Apache Kafka does not count as failed requests.
+/// Returns true if Apache Kafka counts the error in `FailedProduceRequestsPerSec`.
 fn is_unexpected(error: ErrorCode) -> bool {
     use ErrorCode as E;
     let expected = [
@@ -344,8 +345,9 @@ fn deduplicate(topics: Vec<TopicProduceData>) -> Vec<TopicProduceData> {
         return topics;
     }
     let indexes = |topic: &TopicProduceData| topic.partition_data.iter().map(|partition| partition.index).collect();
-    let is_once = topics.iter().all(|topic| !topic.partition_data.is_empty() && are_distinct::<i32>(indexes(topic)));
-    if is_once && are_distinct(topics.iter().map(|topic| (&topic.name, topic.topic_id)).collect()) {
+    let has_distinct_partitions =
+        topics.iter().all(|topic| !topic.partition_data.is_empty() && are_distinct::<i32>(indexes(topic)));
+    if has_distinct_partitions && are_distinct(topics.iter().map(|topic| (&topic.name, topic.topic_id)).collect()) {
         return topics;
     }
     let mut merged: IndexMap<_, (TopicProduceData, IndexMap<i32, PartitionProduceData>)> = IndexMap::new();
@@ -368,16 +370,16 @@ fn are_distinct<T: Ord>(mut all: Vec<T>) -> bool {
 /// set as a whole is rejected, for example as corrupt or too large (`ReplicaManager.appendRecordsToLeader`,
 /// `ProduceRequest.validateRecords`).
 fn has_log_start_offset(error: &ValidationError, records: &[u8]) -> bool {
-    let whole = [
+    let record_set_errors = [
         ErrorCode::CorruptMessage,
         ErrorCode::MessageTooLarge,
         ErrorCode::RecordListTooLarge,
         ErrorCode::UnsupportedCompressionType,
     ];
-    !error.record_errors.is_empty() || (!whole.contains(&error.code) && is_one_batch(records))
+    !error.record_errors.is_empty() || (!record_set_errors.contains(&error.code) && is_one_batch(records))
 }
 
-/// Returns true if the bytes are one complete batch with magic 2, whatever its content.
+/// Returns true if the bytes contain exactly one complete batch, and its magic is 2. Its records are not checked.
 fn is_one_batch(records: &[u8]) -> bool {
     let end_of = |at: usize| {
         let length = records.get(at + 8..at + 12)?.first_chunk()?;

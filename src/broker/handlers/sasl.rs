@@ -1,5 +1,5 @@
 //! Rejects SaslHandshake v0 to v1 and SaslAuthenticate v0 to v2 from clients that need no authentication or are already
-//! authenticated. During authentication, [`requests::authentication`] handles these requests instead.
+//! authenticated. During authentication or re-authentication, [`requests::authentication`] handles them instead.
 
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

@@ -23,7 +23,7 @@ impl Handle<TxnOffsetCommitRequest> for Node {
         context: &Context,
         request: TxnOffsetCommitRequest,
     ) -> HandlerResponse<TxnOffsetCommitResponse, FileSlice> {
-        let (rights, mut missing) = (self.authorization(context), Vec::new());
+        let (rights, mut responses) = (self.authorization(context), Vec::new());
         let topics: Vec<_> = request.topics.into_iter().map(offset_commit_topic).collect();
         let error = match () {
             () if !rights.transactional_id(AclOperation::Write, &request.transactional_id) => {
@@ -35,9 +35,9 @@ impl Handle<TxnOffsetCommitRequest> for Node {
         if error != ErrorCode::None {
             return response(context, merge_topics(to_response(topics, false, Err(error)))).into();
         }
-        let (requested, topics) = existing_topics(&self.published().image, &rights, topics, false, &mut missing);
+        let (requested, topics) = existing_topics(&self.published().image, &rights, topics, false, &mut responses);
         if topics.is_empty() {
-            return response(context, merge_topics(missing)).into();
+            return response(context, merge_topics(responses)).into();
         }
         let producer =
             ProducerIdAndEpoch { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
@@ -58,19 +58,19 @@ impl Handle<TxnOffsetCommitRequest> for Node {
         };
         let context = context.clone();
         group_response(pending, move |result| {
-            let rejected = match result {
+            let outcome = match result {
                 Ok(Response::TxnOffsetCommit(result)) => result,
                 Ok(_) => Err(ErrorCode::UnknownServerError),
                 Err(error) => Err(error),
             };
-            missing.extend(to_response(requested, false, rejected));
-            response(&context, merge_topics(missing))
+            responses.extend(to_response(requested, false, outcome));
+            response(&context, merge_topics(responses))
         })
     }
 }
 
 impl Node {
-    /// Verifies that the transaction includes the group's partition of the offsets topic.
+    /// Verifies that the transaction includes the `__consumer_offsets` partition that stores the group.
     async fn verify_commit(
         &self,
         context: &Context,

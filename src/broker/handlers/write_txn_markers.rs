@@ -26,7 +26,7 @@ use crate::groups::{PendingGroupReply, group_result};
 use crate::node::{FileSlice, Node};
 use crate::partition::{LeaderAppendError, Partition};
 
-/// The position of a partition in the response: marker, topic and partition.
+/// The position of a partition in the response: the array indexes of its marker, topic and partition.
 type At = (usize, usize, usize);
 
 /// Markers whose outcome is not known yet.
@@ -64,10 +64,10 @@ impl Handle<WriteTxnMarkersRequest> for Node {
 }
 
 impl Node {
-    /// Writes the marker at index `nth` of the request to its partitions.
+    /// Writes the marker at index `marker_at` of the request to its partitions.
     fn write_marker(
         &self,
-        nth: usize,
+        marker_at: usize,
         marker: &WritableTxnMarker,
         pending: &mut PendingMarkers,
     ) -> WritableTxnMarkerResult {
@@ -75,7 +75,7 @@ impl Node {
         let batch = control_batch(marker, now);
         let topics = marker.topics.iter().enumerate().map(|(topic_at, topic)| {
             let partitions = topic.partition_indexes.iter().enumerate().map(|(partition_at, index)| {
-                let at = (nth, topic_at, partition_at);
+                let at = (marker_at, topic_at, partition_at);
                 let error = match (self.replica_by_name(topic.name.as_str(), *index), &batch) {
                     // Report every lookup failure as UNKNOWN_TOPIC_OR_PARTITION, which the coordinator retries.
                     (Err(_), _) => ErrorCode::UnknownTopicOrPartition,
@@ -163,8 +163,8 @@ fn transaction_check(marker: &WritableTxnMarker) -> TransactionCheck {
     if marker.transaction_version >= 2 { TransactionCheck::BumpedEpoch } else { TransactionCheck::EpochOnly }
 }
 
-/// Waits for a group coordinator's reply. Coordinator errors become NOT_LEADER_OR_FOLLOWER, which transaction
-/// coordinators expect and retry.
+/// Waits for a group coordinator's reply. If that coordinator is unavailable, is loading or has moved, returns
+/// NOT_LEADER_OR_FOLLOWER, which transaction coordinators expect and retry.
 async fn group_error(reply: PendingGroupReply) -> ErrorCode {
     match group_result(reply).await {
         Ok(Response::EndTransaction(error)) => error,

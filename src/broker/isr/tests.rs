@@ -23,7 +23,7 @@ struct Case {
     _dir: tempfile::TempDir,
 }
 
-/// A controller that responds to each request with `respond`.
+/// A controller that responds to each request by calling `respond`.
 struct FakeController<F> {
     respond: F,
     pauses: AtomicUsize,
@@ -160,8 +160,8 @@ async fn a_change_without_a_response_is_sent_again_after_a_pause() {
     assert!(case.fetch(2));
     assert_eq!(case.send(|| Err(ControllerError::Unknown)).await, (7, vec![1, 2], 1));
     assert!(!case.fetch(3), "no change should be proposed while another is pending");
-    let stale = || Ok(AlterPartitionResponse::default().with_error_code(ErrorCode::NotController.code()));
-    assert_eq!(case.send(stale).await, (7, vec![1, 2], 1));
+    let not_controller = || Ok(AlterPartitionResponse::default().with_error_code(ErrorCode::NotController.code()));
+    assert_eq!(case.send(not_controller).await, (7, vec![1, 2], 1));
     assert_eq!(case.send(|| case.altered(8, &[1, 2])).await, (7, vec![1, 2], 0));
     assert!(!case.has_unsent());
 }

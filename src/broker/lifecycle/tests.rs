@@ -38,9 +38,9 @@ fn report() -> BrokerHeartbeatRequest {
 async fn a_broker_is_unfenced_once_it_is_ready_and_then_shuts_down() {
     let (controller, lifecycle) = (FakeController::default(), BrokerLifecycle::default());
     let heartbeat = async || {
-        let next = lifecycle.heartbeat(&controller, INTERVAL, report).await.unwrap();
+        let next_delay = lifecycle.heartbeat(&controller, INTERVAL, report).await.unwrap();
         let request = controller.last.lock().take().unwrap();
-        (request.want_fence, request.want_shut_down, request.cordoned_log_dirs.is_some(), next)
+        (request.want_fence, request.want_shut_down, request.cordoned_log_dirs.is_some(), next_delay)
     };
     assert_eq!(heartbeat().await, (true, false, false, INTERVAL), "a loading broker should ask to stay fenced");
     let (heartbeat_when_ready, ()) = tokio::join!(

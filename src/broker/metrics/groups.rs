@@ -51,8 +51,8 @@ struct TopicOffsets {
 }
 
 impl Groups {
-    /// Requests the committed offsets from the coordinators, and the end offsets from the leaders. If the groups exceed
-    /// [`MAX_BYTES`], the largest ones are omitted.
+    /// Requests the committed offsets from the coordinators, and the end offsets from the leaders. If the metrics could
+    /// exceed [`MAX_BYTES`], the groups with the most output are omitted.
     pub async fn collect(node: &Node, pool: &Arc<Pool>) -> Self {
         let mut reported = groups(node).await;
         let (all, mut bytes) = (reported.len(), 0);
@@ -81,7 +81,7 @@ impl Groups {
         });
     }
 
-    /// Writes a value for each group and partition, and its sum for each group and topic.
+    /// For each group, writes `metric` per partition and `sum_metric` per topic. The sums exclude negative values.
     fn write_offsets(
         &self,
         page: &mut Page,
@@ -131,11 +131,11 @@ async fn groups(node: &Node) -> Vec<Group> {
     let mut slice = TimeSlice::default();
     for listed in found {
         slice.yield_if_over().await;
-        let members = match listed.group_type {
+        let describe = match listed.group_type {
             "consumer" => Request::ConsumerGroupDescribe(listed.group.clone()),
             _ => Request::DescribeGroup(DescribeGroup { group: listed.group.clone(), knows_missing_groups: false }),
         };
-        let members = match group_result(node.send_to_group(&listed.group, members)).await {
+        let members = match group_result(node.send_to_group(&listed.group, describe)).await {
             Ok(Response::DescribeGroup(group)) => group.members.len(),
             Ok(Response::ConsumerGroupDescribe(Ok(group))) => group.members.len(),
             _ => continue,

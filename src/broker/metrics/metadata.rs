@@ -21,9 +21,9 @@ impl UncleanElections {
     /// Starts a task that detects unclean elections by comparing consecutive metadata images.
     pub fn count(images: watch::Receiver<AppliedImage>, status: watch::Receiver<Status>) -> Self {
         let count = Arc::new(Counter::default());
-        let counted = count.clone();
+        let counter = count.clone();
         let task = Worker::restarted("count of unclean elections", move |stop| {
-            let (mut images, status, counted) = (images.clone(), status.clone(), counted.clone());
+            let (mut images, status, counter) = (images.clone(), status.clone(), counter.clone());
             async move {
                 let mut before = images.borrow_and_update().image.clone();
                 loop {
@@ -34,7 +34,7 @@ impl UncleanElections {
                     }
                     let image = images.borrow_and_update().image.clone();
                     if status.borrow().active {
-                        counted.add(unclean_elections(&before, &image));
+                        counter.add(unclean_elections(&before, &image));
                     }
                     before = image;
                 }
@@ -77,21 +77,25 @@ pub fn write_quorum(
     page.value(&metrics::RAFT_CURRENT_VOTE, f64::from(vote.0));
     page.value(&metrics::RAFT_CURRENT_EPOCH, f64::from(status.epoch.0));
     page.value(&metrics::RAFT_HIGH_WATERMARK, status.end.0 as f64);
-    // The metadata log holds only committed records, so report the high watermark as the log end offset.
+    // Unlike in Apache Kafka, the metadata log holds only committed records, so it ends at the high watermark.
     page.value(&metrics::RAFT_LOG_END_OFFSET, status.end.0 as f64);
     page.value(&metrics::METADATA_APPLIED_OFFSET, (applied.end.0 - 1) as f64);
-    let records = rates.metadata_records.update(status.end.0 as f64);
-    let (appended, fetched) = if state == "leader" { (records, 0.0) } else { (0.0, records) };
+    let record_rate = rates.metadata_records.update(status.end.0 as f64);
+    let (appended, fetched) = if state == "leader" { (record_rate, 0.0) } else { (0.0, record_rate) };
     page.value(&metrics::RAFT_APPEND_RECORDS_RATE, appended);
     page.value(&metrics::RAFT_FETCH_RECORDS_RATE, fetched);
     if let Some(quorum) = quorum {
         let times = quorum.commit_times().summary();
-        let (commits, ms) = (rates.commits.update(times.count as f64), rates.commit_ms.update(times.sum_ms));
-        page.value(&metrics::RAFT_COMMIT_LATENCY_AVG, if commits > 0.0 { ms / commits } else { 0.0 });
+        let (commit_rate, commit_ms_rate) =
+            (rates.commits.update(times.count as f64), rates.commit_ms.update(times.sum_ms));
+        page.value(
+            &metrics::RAFT_COMMIT_LATENCY_AVG,
+            if commit_rate > 0.0 { commit_ms_rate / commit_rate } else { 0.0 },
+        );
     }
 }
 
-/// Writes the request and byte counters of the Raft traffic with controllers.
+/// Writes the request and byte counters for this node's Raft traffic with controllers.
 pub fn write_raft_channel(page: &mut Page, channel: &ChannelMetrics) {
     page.value(&metrics::RAFT_REQUESTS, channel.requests.get() as f64);
     page.value(&metrics::RAFT_RESPONSES, channel.responses.get() as f64);

@@ -10,9 +10,9 @@ use super::rates::Rates;
 /// Writes the metrics.
 pub fn write(page: &mut Page, rates: &Rates, logs: &LogManager) {
     let usage = host::process::usage();
-    let threads = host::task::busy_time();
-    let busy = rates.busy.update(threads.iter().sum::<Duration>().as_secs_f64());
-    let idle = (1.0 - busy / threads.len().max(1) as f64).clamp(0.0, 1.0);
+    let busy_times = host::task::busy_time();
+    let busy_rate = rates.busy.update(busy_times.iter().sum::<Duration>().as_secs_f64());
+    let idle = (1.0 - busy_rate / busy_times.len().max(1) as f64).clamp(0.0, 1.0);
     page.family(&metrics::BUILD_INFO).add(&[("version", env!("CARGO_PKG_VERSION"))], 1.0);
     page.value(&metrics::PROCESS_CPU_SECONDS, usage.cpu.as_secs_f64());
     page.value(&metrics::PROCESS_RESIDENT_MEMORY, usage.resident_bytes as f64);

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 /// Shortest time over which a rate is averaged.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The per-second increase of a counter between two scrapes.
+/// The per-second increase of a counter between two scrapes that are at least `MIN_INTERVAL` apart.
 #[derive(Default)]
 pub struct Rate(Mutex<Option<Measured>>);
 

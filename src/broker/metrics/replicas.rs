@@ -29,7 +29,7 @@ struct LedPartition {
     leader: NodeId,
     replicas: i64,
     in_sync: i64,
-    /// `min.insync.replicas`, capped at the number of replicas.
+    /// `min.insync.replicas`, capped at the number of replicas, including those being added.
     min_in_sync: i64,
     is_led_by_preferred: bool,
     is_reassigned: bool,
@@ -38,10 +38,10 @@ struct LedPartition {
 /// Writes the metrics.
 pub fn write(page: &mut Page, node: &Node) {
     let (topics, sums) = node.metrics.topics.collect();
-    let counter = |metrics: &TopicMetrics, at: usize| metrics.counters()[at].get() as f64;
-    for (at, metric) in TRAFFIC.into_iter().enumerate() {
-        let mut family = page.topic_family(metric, counter(&sums, at));
-        topics.iter().for_each(|(topic, metrics)| family.add(&[("topic", topic)], counter(metrics, at)));
+    let counter = |metrics: &TopicMetrics, index: usize| metrics.counters()[index].get() as f64;
+    for (index, metric) in TRAFFIC.into_iter().enumerate() {
+        let mut family = page.topic_family(metric, counter(&sums, index));
+        topics.iter().for_each(|(topic, metrics)| family.add(&[("topic", topic)], counter(metrics, index)));
     }
     let counters: [(&Metric, &Counter); 4] = [
         (&metrics::REPLICATION_BYTES_IN, &node.metrics.topics.replication_bytes_in),
@@ -129,19 +129,19 @@ fn labels<'a>(partition: &'a Partition, index: &'a str) -> [(&'static str, &'a s
 
 /// Returns the state of a partition; `None` if this broker does not lead it.
 fn led(image: &Image, node: NodeId, partition: &Arc<Partition>) -> Option<LedPartition> {
-    let registered = image.topic_by_id(partition.topic_id)?.partitions.get(&partition.id.partition)?;
-    let replicas = registered.replicas.len();
+    let registration = image.topic_by_id(partition.topic_id)?.partitions.get(&partition.id.partition)?;
+    let replicas = registration.replicas.len();
     // Do not count replicas that are being added, so that a reassignment does not make a partition under-replicated
     // (`OngoingReassignmentState.replicationFactor`).
-    let adding = registered.adding_replicas.len();
-    (registered.leader == node).then(|| LedPartition {
+    let adding = registration.adding_replicas.len();
+    (registration.leader == node).then(|| LedPartition {
         index: partition.id.partition.to_string(),
         leader: node,
         replicas: replicas.saturating_sub(adding) as i64,
-        in_sync: registered.isr.len() as i64,
+        in_sync: registration.isr.len() as i64,
         min_in_sync: partition.min_insync_replicas().min(replicas) as i64,
-        is_led_by_preferred: registered.replicas.first() == Some(&node),
-        is_reassigned: !registered.adding_replicas.is_empty() || !registered.removing_replicas.is_empty(),
+        is_led_by_preferred: registration.replicas.first() == Some(&node),
+        is_reassigned: !registration.adding_replicas.is_empty() || !registration.removing_replicas.is_empty(),
         partition: partition.clone(),
     })
 }

@@ -14,14 +14,14 @@ pub const FETCH_FOLLOWER: usize = telemetry::RequestMetrics::SLOTS - 1;
 const RUNNING: f64 = 3.0;
 const SHUTTING_DOWN: f64 = 6.0;
 
-/// Writes the metrics. `starts_interval` begins a new window for the quantiles.
+/// Writes the metrics. If `starts_interval` is true, also starts a new time window for the quantiles.
 pub fn write(page: &mut Page, node: &Node, connections: &ConnectionCounts, starts_interval: bool) {
     let requests = node.metrics.requests.collect(starts_interval);
     let mut family = page.family(&metrics::REQUESTS);
     for (slot, times) in &requests {
         family.add(&[("request", &name(*slot))], times[0].count as f64);
     }
-    let parts = [
+    let time_metrics = [
         &metrics::REQUEST_QUEUE_TIME_MS,
         &metrics::LOCAL_TIME_MS,
         &metrics::REMOTE_TIME_MS,
@@ -29,7 +29,7 @@ pub fn write(page: &mut Page, node: &Node, connections: &ConnectionCounts, start
         &metrics::RESPONSE_SEND_TIME_MS,
         &metrics::TOTAL_TIME_MS,
     ];
-    for (at, metric) in parts.into_iter().enumerate() {
+    for (at, metric) in time_metrics.into_iter().enumerate() {
         let mut family = page.family(metric);
         requests.iter().for_each(|(slot, times)| family.add_summary(&[("request", &name(*slot))], &times[at]));
     }
@@ -42,8 +42,8 @@ pub fn write(page: &mut Page, node: &Node, connections: &ConnectionCounts, start
 
 fn write_broker(page: &mut Page, node: &Node) {
     let published = node.published();
-    let alive = published.image.brokers.values().filter(|broker| !broker.fenced).count();
-    page.value(&metrics::BROKERS, alive as f64);
+    let unfenced = published.image.brokers.values().filter(|broker| !broker.fenced).count();
+    page.value(&metrics::BROKERS, unfenced as f64);
     let state = if node.lifecycle.is_running() { RUNNING } else { SHUTTING_DOWN };
     page.value(&metrics::BROKER_STATE, state);
     // Report the first listener's address: it is usually the one that clients use.
@@ -53,7 +53,7 @@ fn write_broker(page: &mut Page, node: &Node) {
     }
 }
 
-/// Returns Kafka's name of an API's requests.
+/// Returns the value of the `request` label. `slot` is an API key or `FETCH_FOLLOWER`.
 fn name(slot: usize) -> String {
     match i16::try_from(slot).ok().and_then(|key| ApiKey::try_from(key).ok()) {
         _ if slot == FETCH_FOLLOWER => "FetchFollower".to_owned(),

@@ -78,6 +78,7 @@ async fn every_metric_is_reported_and_the_traffic_counted() {
     assert_eq!(value(&page, "kafka_log_log_logendoffset{topic=\"orders\",partition=\"0\"}"), 5.0);
     let billing = |partition| format!("{{consumergroup=\"billing\",topic=\"orders\",partition=\"{partition}\"}}");
     assert_eq!(value(&page, &format!("kafka_consumergroup_lag{}", billing(0))), 3.0);
+    // Partition 1 has no committed offset.
     assert_eq!(value(&page, &format!("kafka_consumergroup_lag{}", billing(1))), -1.0, "lag should be unknown");
     assert_eq!(pages.sources.missing(), None);
     running.stop().await.unwrap();
@@ -116,6 +117,7 @@ async fn groups_with_long_names_are_omitted_to_limit_the_scrape_size() {
     let running = start(1, &dir, &[]).await;
     let mut client = TestClient::connect(running.addresses()[0]).await;
     create_orders(&mut client, 100).await;
+    // Commit for 15 groups whose names are 30,000 characters long.
     for number in 0..15 {
         commit(&mut client, &format!("{number:030000}"), 0, 0).await;
     }

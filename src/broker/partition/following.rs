@@ -33,7 +33,7 @@ impl Partition {
     /// Appends records from the leader of `epoch`, and adopts the leader's high watermark and log start offset.
     ///
     /// # Errors
-    /// The leader epoch has changed, the records are damaged or leave a gap, or the disk failed.
+    /// The leader epoch has changed, the records are damaged or out of order, or the disk failed.
     pub fn append_as_follower(
         &self,
         epoch: LeaderEpoch,
@@ -44,8 +44,8 @@ impl Partition {
             let log = self.log();
             if !fetched.bytes.is_empty() {
                 match log.append_as_follower(fetched.bytes, epoch, now) {
-                    // The log is empty, so restart it at the first batch's base offset, which may be below the leader's
-                    // log start offset.
+                    // The first fetched batch may begin below the log start offset. If the log is empty, restart it at
+                    // that batch's base offset, and append again.
                     Err(AppendError::OutOfOrder { offset, end }) if log.start_offset() == end => {
                         log.truncate_fully_and_start_at(offset, now)?;
                         log.append_as_follower(fetched.bytes, epoch, now)?

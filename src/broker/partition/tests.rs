@@ -47,9 +47,10 @@ impl Case {
         let case = Self { partition, brokers, _dir: dir };
         case.fence(false);
         case.partition.become_leader(NodeId(1), leadership(7, &[1, 2]), 60_000).unwrap();
-        let entry = case.fetch(0).unwrap().unwrap();
+        // Let broker 2 catch up, then reject the resulting ISR change so that broker 2 stays outside the ISR.
+        let change = case.fetch(0).unwrap().unwrap();
         assert_eq!(
-            case.partition.on_isr_change_result(&entry, IsrChangeResult::Failed(ErrorCode::IneligibleReplica)),
+            case.partition.on_isr_change_result(&change, IsrChangeResult::Failed(ErrorCode::IneligibleReplica)),
             None
         );
         case
@@ -86,6 +87,7 @@ type Trigger = fn(&Case);
 
 #[test]
 fn every_advance_of_the_high_watermark_wakes_parked_requests() {
+    // Several triggers first fence broker 2. The high watermark then advances as soon as the partition recomputes it.
     let triggers: [(&str, Trigger); 7] = [
         ("another producer appends", |case| {
             case.fence(true);
@@ -93,9 +95,9 @@ fn every_advance_of_the_high_watermark_wakes_parked_requests() {
         }),
         ("the follower fetches", |case| drop(case.fetch(1))),
         ("the controller responds to an ISR change", |case| {
-            let entry = case.fetch(0).unwrap().unwrap();
+            let change = case.fetch(0).unwrap().unwrap();
             case.fence(true);
-            let _ = case.partition.on_isr_change_result(&entry, IsrChangeResult::Failed(ErrorCode::IneligibleReplica));
+            let _ = case.partition.on_isr_change_result(&change, IsrChangeResult::Failed(ErrorCode::IneligibleReplica));
         }),
         ("the follower is removed from the replicas", |case| {
             case.partition.become_leader(NodeId(1), leadership(8, &[1]), 60_000).unwrap();
@@ -110,18 +112,18 @@ fn every_advance_of_the_high_watermark_wakes_parked_requests() {
             let _ = case.partition.on_tick();
         }),
     ];
-    for (way, trigger) in triggers {
+    for (event, trigger) in triggers {
         let case = Case::new();
         let written = case.append();
-        assert_eq!((written.acknowledged, case.partition.log().high_watermark()), (None, Offset(0)), "{way}");
-        let (reader, writer) = (DelayedFetch::new(FetchIsolation::HighWatermark, 1), Arc::new(Notify::new()));
-        case.partition.consumer_fetches.park(&reader, 0);
-        case.partition.delayed_produces.park(&writer);
+        assert_eq!((written.acknowledged, case.partition.log().high_watermark()), (None, Offset(0)), "{event}");
+        let (consumer, producer) = (DelayedFetch::new(FetchIsolation::HighWatermark, 1), Arc::new(Notify::new()));
+        case.partition.consumer_fetches.park(&consumer, 0);
+        case.partition.delayed_produces.park(&producer);
         trigger(&case);
-        assert!(case.partition.log().high_watermark() >= Offset(1), "{way}");
-        assert_eq!(case.partition.acknowledged(Offset(1), written.leader_term), Some(Ok(())), "{way}");
-        let is_woken = std::pin::pin!(writer.notified()).as_mut().enable();
-        assert_eq!((reader.is_woken(), is_woken), (true, true), "{way}");
+        assert!(case.partition.log().high_watermark() >= Offset(1), "{event}");
+        assert_eq!(case.partition.acknowledged(Offset(1), written.leader_term), Some(Ok(())), "{event}");
+        let producer_is_woken = std::pin::pin!(producer.notified()).as_mut().enable();
+        assert_eq!((consumer.is_woken(), producer_is_woken), (true, true), "{event}");
     }
 }
 

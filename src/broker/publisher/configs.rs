@@ -27,8 +27,8 @@ impl Node {
         }
     }
 
-    /// Applies changed topic configurations. `has_new_defaults` means that the broker configuration has changed. In
-    /// that case all topics are updated, because their defaults come from the broker configuration.
+    /// Applies changed topic configurations and client metrics subscriptions. If the broker configuration has changed
+    /// (`has_new_defaults`), all topics are updated, because they inherit their defaults from it.
     pub(super) fn apply_configs(&self, image: &Image, delta: &Delta, has_new_defaults: bool) {
         if delta.configs.iter().any(|resource| resource.kind == ResourceType::CLIENT_METRICS) {
             self.metrics.clients.set_subscriptions(subscriptions(image));
@@ -60,11 +60,11 @@ impl Node {
 
     /// Applies changed dynamic broker configurations. Returns true if there were any.
     pub(super) fn apply_broker_configs(&self, image: &Image, delta: &Delta) -> bool {
-        let own = self.id().to_string();
-        let concerns = |resource: &&ConfigResource| {
-            resource.kind == ResourceType::BROKER && (resource.name.is_empty() || resource.name == own)
+        let own_id = self.id().to_string();
+        let affects_this_broker = |resource: &&ConfigResource| {
+            resource.kind == ResourceType::BROKER && (resource.name.is_empty() || resource.name == own_id)
         };
-        if !delta.configs.iter().any(|resource| concerns(&resource)) {
+        if !delta.configs.iter().any(|resource| affects_this_broker(&resource)) {
             return false;
         }
         self.apply_dynamic(image);

@@ -19,7 +19,7 @@ use crate::topic_settings::TopicSettings;
 /// Changed partitions by topic.
 type Changed = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
 
-/// Partitions whose logs could not be opened before.
+/// Partitions whose logs failed to open earlier.
 type Unopened = BTreeSet<(TopicId, PartitionIndex)>;
 
 /// A partition that needs its log opened.
@@ -31,7 +31,7 @@ struct LogToOpen<'a> {
 }
 
 impl Node {
-    /// Creates all partitions of the image that have a replica here. Call it at startup, after the logs were loaded.
+    /// Sets up the replicas that the image assigns to this broker. Call it at startup, after the logs were loaded.
     pub fn add_loaded_partitions(&self, image: &Image) {
         self.brokers.update(image);
         let all = image.topics().map(|topic| (topic.id, topic.partitions.keys().copied().collect()));
@@ -41,8 +41,8 @@ impl Node {
         }
     }
 
-    /// Makes these partitions leaders or followers, and opens missing logs, including those in `unopened`, which failed
-    /// to open earlier. Returns the partitions to fetch from their leaders.
+    /// Makes the `changed` partitions leaders or followers, and opens missing logs, including those in `unopened`,
+    /// which failed to open earlier. Returns the partitions to fetch from their leaders.
     pub(super) fn apply_topics(
         &self,
         image: &Image,
@@ -110,17 +110,17 @@ impl Node {
         partition.set_isr_config(settings.min_insync_replicas, self.lag_max_ms());
         partition.set_throttled(settings.throttled.of(it.index));
         let partition = self.partitions.insert(partition);
-        let followers = self.apply_role(&partition, it.registered);
+        let follower = self.apply_role(&partition, it.registered);
         self.report_directory_if_changed(&partition, it.registered);
         self.resume_move(&partition);
-        followers
+        follower
     }
 
     /// Handles a log that cannot be opened: its partition is offline.
     fn log_not_opened(&self, at: &TopicPartition, it: &LogToOpen<'_>, error: &CreateError, unopened: &Unopened) {
         let id = it.topic.id;
-        // Schedule a retry, unless the directory has failed or the log is damaged: then only a new directory assignment
-        // can help.
+        // Schedule a retry, unless the directory has failed or the log is damaged. In those cases, only a new
+        // directory assignment can help.
         if !matches!(error, CreateError::Offline(_) | CreateError::Corrupt(_)) {
             self.partitions.add_unopened(id, at.partition);
         }
@@ -129,8 +129,8 @@ impl Node {
         } else {
             warn!(partition = %at, %error, "the partition's log cannot be opened; the partition is offline");
         }
-        let is_damaged = matches!(error, CreateError::Corrupt(_)) && it.registered.replicas.len() > 1;
-        if is_damaged || self.logs.get(at).is_none() && self.logs.future_log(at).is_some() {
+        let is_damaged_and_replicated = matches!(error, CreateError::Corrupt(_)) && it.registered.replicas.len() > 1;
+        if is_damaged_and_replicated || self.logs.get(at).is_none() && self.logs.future_log(at).is_some() {
             // The log is damaged, or the assigned directory has only a future replica. Report the replica's directory
             // as lost, so that the controller lets another broker lead.
             self.pending_assignments.lock().insert((id, at.partition), DirectoryId::LOST_DIR);
@@ -153,8 +153,8 @@ impl Node {
             isr: registered.isr.clone(),
         };
         self.fetchers.remove_partition(partition.topic_id, partition.id.partition);
-        let has_others = registered.replicas.len() > 1;
-        if has_others && registered.recovering && epoch > partition.leader_epoch() {
+        let has_other_replicas = registered.replicas.len() > 1;
+        if has_other_replicas && registered.recovering && epoch > partition.leader_epoch() {
             let from = partition.log().end_offset();
             warn!(
                 partition = %partition.id, %from, %epoch,

@@ -37,19 +37,19 @@ async fn create(on: &Running, id: TopicId) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_cannot_be_opened_is_opened_later() {
+async fn opening_a_log_is_retried_after_a_failure() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[]).await;
-    let (node, at) = (node(&running), TopicPartition::new(TOPIC, 0));
+    let (node, partition) = (node(&running), TopicPartition::new(TOPIC, 0));
     // Create a log with the same name but another topic id, so that the new topic's log cannot be opened.
-    node.logs.get_or_create(&at, host::random::uuid(), None, &LogConfig::default()).unwrap();
+    node.logs.get_or_create(&partition, host::random::uuid(), None, &LogConfig::default()).unwrap();
     let id = host::random::uuid();
     create(&running, id).await;
     until("the metadata is published", || node.topic_id(TOPIC) == Some(id)).await;
     assert!(node.partitions.get(id, PartitionIndex(0)).is_none());
-    assert!(node.logs.delete(&at).unwrap());
+    assert!(node.logs.delete(&partition).unwrap());
     until("the broker leads the partition", || node.led_partition(id, PartitionIndex(0)).is_ok()).await;
-    assert_eq!(node.logs.get(&at).unwrap().topic_id(), Some(id));
+    assert_eq!(node.logs.get(&partition).unwrap().topic_id(), Some(id));
     running.stop().await.unwrap();
 }
 
@@ -60,11 +60,11 @@ async fn a_busy_broker_delays_responses_but_not_the_controllers_decisions() {
     let running = start(1, &first, &[("log.dirs", &dirs)]).await;
     // Stall the publisher by holding the lock that it needs to assign a log directory to a new partition.
     let (release, released) = mpsc::channel::<()>();
-    let (holds, held) = tokio::sync::oneshot::channel();
+    let (signal_held, held) = tokio::sync::oneshot::channel();
     let busy = node(&running).clone();
     let holder = std::thread::spawn(move || {
-        let _unassigned = busy.pending_assignments.lock();
-        holds.send(()).unwrap();
+        let _guard = busy.pending_assignments.lock();
+        signal_held.send(()).unwrap();
         let _ = released.recv();
     });
     held.await.unwrap();

@@ -33,7 +33,7 @@ async fn a_large_follower_fetch_does_not_wait_for_admission() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fetch_is_urgent_only_with_cluster_action() {
+async fn a_large_fetch_needs_cluster_action_permission_to_skip_the_queue() {
     let dir = tempfile::tempdir().unwrap();
     let settings = [
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
@@ -60,7 +60,7 @@ async fn a_large_produce_does_not_wait_for_a_forwarded_request() {
     let node = node(&running);
     tokio::select! {
         biased;
-        // This request has the maximum size, and no controller ever responds to it.
+        // Simulate a forwarded request that has the maximum number of entries and never gets a response.
         _ = node.run(ApiKey::CreateTopics, wire::guard::MAX_ENTRIES, pending()) => unreachable!(),
         outcome = node.run(ApiKey::Produce, 2_000, ready(Ok(EncodedResponse::Nothing))) => assert!(outcome.is_ok()),
         () = host::task::sleep(Duration::from_secs(4)) => panic!("the Produce request was not admitted"),

@@ -45,7 +45,7 @@ async fn alter(of: &Running, topic: &'static str, index: i32, to: &std::path::Pa
     ErrorCode::from_code(response.results[0].partitions[0].error_code).unwrap()
 }
 
-/// Returns, for each log of partition 0, whether it is a future log and its offset lag.
+/// Returns `(is_future, offset_lag)` for each log of partition 0.
 async fn describe_log_dirs(of: &Running) -> Vec<(bool, i64)> {
     let response =
         send(of.addresses()[0], 4, DescribeLogDirs(DescribeLogDirsRequest::default().with_topics(None))).await;
@@ -86,7 +86,7 @@ async fn a_leader_moves_between_log_dirs_under_load_without_losing_records() {
         for _ in 0..3 {
             let target = other_log_dir(&pair.leader, 0);
             assert_eq!(alter(&pair.leader, TOPIC, 0, &target).await, ErrorCode::None);
-            until("the leader has moved", || log_dir_of(&pair.leader, 0) == target && partition.future().is_none())
+            until("the replica has moved", || log_dir_of(&pair.leader, 0) == target && partition.future().is_none())
                 .await;
             until("the controller knows the directory", || pair.knows_directory(&pair.leader, 0)).await;
         }
@@ -117,13 +117,13 @@ async fn a_follower_moves_after_the_controller_has_assigned_the_directory() {
     let pair = Pair::with(&[("min.insync.replicas", "1")], [&[], &[("log.dirs", &dirs), CHUNK]]).await;
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
-    let (copy, target) = (pair.replica(&pair.follower), other_log_dir(&pair.follower, 0));
+    let (replica, target) = (pair.replica(&pair.follower), other_log_dir(&pair.follower, 0));
     assert_eq!(alter(&pair.follower, TOPIC, 0, &target).await, ErrorCode::None);
-    let future = copy.future().unwrap();
-    until("the assignment is sent to the controller", || future.directory().is_some()).await;
+    let future = replica.future().unwrap();
+    until("the directory assignment is requested", || future.directory().is_some()).await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 1));
     until("the future replica has the record too", || future.log.end_offset() == Offset(2)).await;
-    assert!(copy.is_moving_to(&future), "the move should wait until the controller has assigned the directory");
+    assert!(replica.is_moving_to(&future), "the move should wait until the controller has assigned the directory");
     let replicas = vec![(future.dir.id(), pair.topic, PartitionIndex(0))];
     let (broker, epoch) = (NodeId(2), node(&pair.follower).epoch());
     let assign = Event::AssignReplicas(AssignReplicas { broker, epoch, replicas });
@@ -134,25 +134,25 @@ async fn a_follower_moves_after_the_controller_has_assigned_the_directory() {
     pair.publish_to_follower().await;
     until("the replica has moved", || log_dir_of(&pair.follower, 0) == target).await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 2), "the replica should keep fetching");
-    assert_eq!(copy.log().end_offset(), Offset(3));
+    assert_eq!(replica.log().end_offset(), Offset(3));
     pair.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_assignment_is_sent_again_even_while_records_are_appended() {
+async fn a_lost_directory_assignment_is_sent_again_even_while_records_are_appended() {
     let (_root, dirs) = two_log_dirs();
     let pair = Pair::with(&[("min.insync.replicas", "1")], [&[], &[("log.dirs", &dirs)]]).await;
     pair.publish_to_follower().await;
-    let (copy, follower) = (pair.replica(&pair.follower), node(&pair.follower));
+    let (replica, follower) = (pair.replica(&pair.follower), node(&pair.follower));
     assert_eq!(alter(&pair.follower, TOPIC, 0, &other_log_dir(&pair.follower, 0)).await, ErrorCode::None);
-    let future = copy.future().unwrap();
-    until("the assignment is sent to the controller", || future.directory().is_some()).await;
+    let future = replica.future().unwrap();
+    until("the directory assignment is requested", || future.directory().is_some()).await;
     // Simulate a lost directory assignment by removing it from `pending_assignments`. Meanwhile, keep waking the task
     // that moves the replica, as appends do.
     let has_retried = AtomicBool::new(false);
     let appends = async {
         while !has_retried.load(Ordering::Relaxed) {
-            copy.log_dir_move.wake();
+            replica.log_dir_move.wake();
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
@@ -201,9 +201,9 @@ async fn a_throttled_move_is_slow_and_can_be_cancelled() {
     assert_eq!(alter(&pair.leader, TOPIC, 0, &there).await, ErrorCode::None);
     let future = partition.future().unwrap();
     until("some records are copied again", || future.log.end_offset() > Offset(0)).await;
-    let begun = host::clock::monotonic();
+    let stop_started = host::clock::monotonic();
     pair.stop().await;
-    assert!(begun.elapsed_ms() < 15_000, "shutdown should not wait for the throttle");
+    assert!(stop_started.elapsed_ms() < 15_000, "shutdown should not wait for the throttle");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

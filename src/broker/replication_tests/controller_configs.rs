@@ -29,9 +29,9 @@ async fn a_controller_only_node_applies_dynamic_connection_limits() {
     let all_nodes = AlterConfigsResource::default().with_resource_type(4).with_configs(vec![limit]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![all_nodes]);
     assert_eq!(send(controller.addresses()[0], 1, request).await.responses[0].error_code, 0);
-    let altered = host::clock::monotonic();
+    let altered_at = host::clock::monotonic();
     while !rejects_connections(port).await {
-        assert!(altered.elapsed_ms() < 3_000, "the listener should enforce the new limit");
+        assert!(altered_at.elapsed_ms() < 3_000, "the listener should enforce the new limit");
     }
     controller.stop().await.unwrap();
 }

@@ -98,10 +98,10 @@ async fn with_two_directories() -> (Running, [tempfile::TempDir; 2]) {
 }
 
 /// Returns the failure that stopped the node, or `None` while it runs.
-async fn failure(of: &Running) -> Option<String> {
+async fn failure(running: &Running) -> Option<String> {
     tokio::select! {
         biased;
-        reason = of.failed() => Some(reason),
+        reason = running.failed() => Some(reason),
         () = std::future::ready(()) => None,
     }
 }
@@ -109,9 +109,9 @@ async fn failure(of: &Running) -> Option<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_stops_when_all_log_directories_or_the_metadata_log_have_failed() {
     let dir = tempfile::tempdir().unwrap();
-    let alone = start(1, &dir, &[]).await;
-    node(&alone).logs.dirs().next().unwrap().fail("no space left");
-    let reason = failure(&alone).await.expect("the node should stop");
+    let single_dir_node = start(1, &dir, &[]).await;
+    node(&single_dir_node).logs.dirs().next().unwrap().fail("no space left");
+    let reason = failure(&single_dir_node).await.expect("the node should stop");
     assert!(reason.contains("log director") && reason.contains("no space left"), "{reason}");
 
     let (running, _dirs) = with_two_directories().await;

@@ -75,12 +75,12 @@ async fn a_leader_that_resigns_fails_pending_deletions() {
     let pair = Pair::with_records(3).await;
     node(&pair.follower).fetchers.stop().await;
     let deletion = pair.delete(2, 60_000);
-    let change = async {
+    let resign = async {
         let leader = pair.replica(&pair.leader);
         until("the leader has deleted the records", || leader.log().start_offset() == Offset(2)).await;
         leader.become_follower(leader.leader_epoch());
     };
-    let (result, ()) = tokio::join!(deletion, change);
+    let (result, ()) = tokio::join!(deletion, resign);
     assert_eq!(result, (ErrorCode::NotLeaderOrFollower, -1));
     pair.stop().await;
 }

@@ -22,7 +22,7 @@ async fn a_follower_describes_its_producers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_invalid_topic_name_is_not_echoed_in_every_partitions_error_message() {
+async fn an_invalid_topic_name_is_not_echoed_for_each_partition() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(1, &dir, &[]).await;
     let response = send(running.addresses()[0], 0, describe_producers(&"x".repeat(1_000), 1_000)).await;
@@ -33,7 +33,7 @@ async fn an_invalid_topic_name_is_not_echoed_in_every_partitions_error_message()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cursors_partition_index_does_not_apply_to_later_topics() {
+async fn the_partition_index_of_a_cursor_does_not_apply_to_later_topics() {
     let pair = Pair::start("1").await;
     let topics =
         ["absent", TOPIC].map(|name| TopicRequest::default().with_name(StrBytes::from_static_str(name).into()));

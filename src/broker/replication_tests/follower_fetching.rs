@@ -31,7 +31,7 @@ struct Fetch {
 const FETCH: Fetch = Fetch { rack: "b", from: 0, leader_epoch: -1, wait_ms: 0, version: BY_ID };
 
 impl Pair {
-    async fn fetch(&self, of: &Running, fetch: Fetch) -> PartitionData {
+    async fn fetch(&self, broker: &Running, fetch: Fetch) -> PartitionData {
         let partition = FetchPartition::default()
             .with_fetch_offset(fetch.from)
             .with_current_leader_epoch(fetch.leader_epoch)
@@ -48,7 +48,7 @@ impl Pair {
             .with_min_bytes(1)
             .with_rack_id(StrBytes::from_static_str(rack))
             .with_topics(vec![topic]);
-        let mut response = send(of.addresses()[0], fetch.version, request).await;
+        let mut response = send(broker.addresses()[0], fetch.version, request).await;
         assert_eq!(response.error_code, 0);
         response.responses.remove(0).partitions.remove(0)
     }
@@ -84,8 +84,8 @@ async fn a_consumer_is_redirected_to_the_follower_in_its_rack() {
         -1,
         "a consumer should not be redirected to a follower that lacks the offset"
     );
-    for (leader_epoch, wanted) in [(-1, ErrorCode::FencedLeaderEpoch), (1, ErrorCode::UnknownLeaderEpoch)] {
-        let leader_epoch = pair.epoch() + leader_epoch;
+    for (delta, wanted) in [(-1, ErrorCode::FencedLeaderEpoch), (1, ErrorCode::UnknownLeaderEpoch)] {
+        let leader_epoch = pair.epoch() + delta;
         if leader_epoch >= 0 {
             let data = pair.fetch(&pair.leader, Fetch { leader_epoch, ..FETCH }).await;
             assert_eq!((error(&data), data.preferred_read_replica.0), (wanted, -1));
@@ -113,15 +113,15 @@ async fn a_follower_serves_records_up_to_its_high_watermark() {
     let pair = pair().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
     let follower = pair.replica(&pair.follower);
-    until("the follower has the high watermark", || follower.log().high_watermark() == Offset(1)).await;
+    until("the follower's high watermark is 1", || follower.log().high_watermark() == Offset(1)).await;
     let data = pair.fetch(&pair.follower, FETCH).await;
     assert_eq!((error(&data), data.high_watermark, has_records(&data)), (ErrorCode::None, 1, true));
     assert_eq!(data.preferred_read_replica.0, -1, "a follower should not name a preferred read replica");
     let epoch = pair.epoch();
-    let send = |from, leader_epoch| pair.fetch(&pair.follower, Fetch { from, leader_epoch, ..FETCH });
-    assert_eq!(error(&send(0, epoch).await), ErrorCode::None);
-    assert_eq!(error(&send(0, epoch + 1).await), ErrorCode::UnknownLeaderEpoch);
-    assert_eq!(error(&send(2, epoch).await), ErrorCode::OffsetOutOfRange);
+    let fetch = |from, leader_epoch| pair.fetch(&pair.follower, Fetch { from, leader_epoch, ..FETCH });
+    assert_eq!(error(&fetch(0, epoch).await), ErrorCode::None);
+    assert_eq!(error(&fetch(0, epoch + 1).await), ErrorCode::UnknownLeaderEpoch);
+    assert_eq!(error(&fetch(2, epoch).await), ErrorCode::OffsetOutOfRange);
     // Fetch v10 predates preferred read replicas, so the follower rejects it.
     let old = Fetch { version: 10, ..FETCH };
     assert_eq!(error(&pair.fetch(&pair.follower, old).await), ErrorCode::NotLeaderOrFollower);
@@ -135,18 +135,18 @@ async fn a_follower_serves_records_up_to_its_high_watermark() {
     patch_base_offset_and_epoch(&mut bytes, Offset(1), follower.leader_epoch());
     follower.log().append_as_follower(&bytes, follower.leader_epoch(), Timestamp(1)).unwrap();
     for from in [1, 2] {
-        let data = send(from, epoch).await;
+        let data = fetch(from, epoch).await;
         assert_eq!((error(&data), has_records(&data), data.high_watermark), (ErrorCode::None, false, 1));
     }
     pair.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_fetch_that_is_parked_on_a_follower_is_woken_by_its_high_watermark() {
+async fn a_fetch_that_is_parked_on_a_follower_wakes_when_the_high_watermark_advances() {
     let pair = pair().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
     let follower = pair.replica(&pair.follower);
-    until("the follower has the high watermark", || follower.log().high_watermark() == Offset(1)).await;
+    until("the follower's high watermark is 1", || follower.log().high_watermark() == Offset(1)).await;
     let waiting = pair.fetch(&pair.follower, Fetch { from: 1, wait_ms: 60_000, ..FETCH });
     let meanwhile = async {
         until("the fetch is parked", || !node(&pair.follower).delayed_fetch_limit.is_empty()).await;
@@ -160,18 +160,18 @@ async fn a_fetch_that_is_parked_on_a_follower_is_woken_by_its_high_watermark() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_leaders_respond_to_offset_queries() {
+async fn a_follower_rejects_offset_queries_except_from_debugging_consumers() {
     let pair = pair().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
     let epoch = pair.epoch();
     let name = || StrBytes::from_static_str(TOPIC).into();
     let follower = pair.follower.addresses()[0];
-    let wrong = [
+    let cases = [
         (-1, ErrorCode::NotLeaderOrFollower),
         (epoch, ErrorCode::NotLeaderOrFollower),
         (epoch + 1, ErrorCode::UnknownLeaderEpoch),
     ];
-    for (claimed, wanted) in wrong {
+    for (claimed, wanted) in cases {
         let partition = ListOffsetsPartition::default().with_timestamp(-1).with_current_leader_epoch(claimed);
         let topic = ListOffsetsTopic::default().with_name(name()).with_partitions(vec![partition]);
         let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic.clone()]);
@@ -209,7 +209,7 @@ fn unknown_replica_selectors_are_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_returns_no_offsets_above_its_high_watermark() {
+async fn a_new_leader_withholds_the_latest_offset_while_its_high_watermark_lags() {
     let pair = Pair::start("2").await;
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));

@@ -36,16 +36,16 @@ async fn auto_created_topics_get_the_controllers_defaults_unless_the_broker_sets
     let port = crate::test_port::free_port();
     let defaults = ["num.partitions=3", "default.replication.factor=2"];
     let controller = node_of("controller", 1, port, &dirs[0], &defaults).await;
-    let plain = node_of("broker", 2, port, &dirs[1], &[]).await;
-    let own = node_of("broker", 3, port, &dirs[2], &["num.partitions=1", "default.replication.factor=1"]).await;
-    for (broker, name, expected) in [(&plain, "plain", vec![2, 2, 2]), (&own, "own", vec![1])] {
+    let inheriting = node_of("broker", 2, port, &dirs[1], &[]).await;
+    let overriding = node_of("broker", 3, port, &dirs[2], &["num.partitions=1", "default.replication.factor=1"]).await;
+    for (broker, name, expected) in [(&inheriting, "plain", vec![2, 2, 2]), (&overriding, "own", vec![1])] {
         node(broker).auto_create(&TopicName::from(name)).await.unwrap();
         let published = node(broker).published();
         let partitions = &published.image.topic(name).unwrap().partitions;
         let replicas: Vec<usize> = partitions.values().map(|partition| partition.replicas.len()).collect();
         assert_eq!(replicas, expected, "{name}");
     }
-    for running in [own, plain, controller] {
+    for running in [overriding, inheriting, controller] {
         running.stop().await.unwrap();
     }
 }
@@ -56,6 +56,7 @@ async fn producers_can_retry_when_the_controller_refuses_to_allocate_ids() {
     let running = start(1, &dir, &[]).await;
     let broker = node(&running);
     let epoch = broker.epoch();
+    // Use a wrong broker epoch, so that the controller rejects AllocateProducerIds.
     broker.set_epoch(BrokerEpoch(epoch.0 + 1));
     assert_eq!(broker.next_producer_id().await, Err(ErrorCode::CoordinatorLoadInProgress));
     broker.set_epoch(epoch);

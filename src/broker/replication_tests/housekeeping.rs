@@ -37,10 +37,11 @@ async fn checkpoints_are_written_while_the_controller_does_not_respond() {
     controller.stop().await.unwrap();
     // Replace the controller with a listener that lets the broker connect but never responds.
     let _silent = TcpListener::bind(("127.0.0.1", port)).unwrap();
-    let (node, at, id) = (node(&broker), TopicPartition::new(TOPIC, 0), host::random::uuid());
-    node.pending_assignments.lock().insert((id, PartitionIndex(0)), host::random::uuid());
+    let (node, partition, topic_id) = (node(&broker), TopicPartition::new(TOPIC, 0), host::random::uuid());
+    // Queue a directory assignment, so that the broker sends an AssignReplicasToDirs request that hangs.
+    node.pending_assignments.lock().insert((topic_id, PartitionIndex(0)), host::random::uuid());
     until("the directory assignment is sent", || node.pending_assignments.lock().is_empty()).await;
-    node.logs.get_or_create(&at, id, None, &LogConfig::default()).unwrap();
+    node.logs.get_or_create(&partition, topic_id, None, &LogConfig::default()).unwrap();
     let checkpoint = dirs[1].path().join("replication-offset-checkpoint");
     until("the high watermark is written", || {
         std::fs::read_to_string(&checkpoint).is_ok_and(|text| text.contains(TOPIC))
@@ -53,9 +54,9 @@ async fn checkpoints_are_written_while_the_controller_does_not_respond() {
 async fn the_files_of_a_deleted_partition_are_removed_after_the_configured_delay() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(1, &dir, &[("log.segment.delete.delay.ms", "0")]).await;
-    let (logs, at) = (&node(&broker).logs, TopicPartition::new(TOPIC, 0));
-    logs.get_or_create(&at, host::random::uuid(), None, &LogConfig::default()).unwrap();
-    assert!(logs.delete(&at).unwrap());
+    let (logs, partition) = (&node(&broker).logs, TopicPartition::new(TOPIC, 0));
+    logs.get_or_create(&partition, host::random::uuid(), None, &LogConfig::default()).unwrap();
+    assert!(logs.delete(&partition).unwrap());
     until("the files are removed", || {
         std::fs::read_dir(dir.path()).unwrap().all(|it| !it.unwrap().file_name().to_string_lossy().ends_with("-delete"))
     })

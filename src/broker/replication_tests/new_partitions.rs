@@ -1,4 +1,5 @@
-//! A follower fetches a new partition at once, even if its previous fetch is still parked on the leader.
+//! New partitions: a Produce request waits for their metadata. A follower fetches them at once, even if its previous
+//! fetch is still parked on the leader.
 
 use controller::{CreatePartitions, NewPartitions};
 use metadata::Record;
@@ -28,8 +29,8 @@ async fn a_produce_request_waits_for_the_metadata_of_a_new_topic() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_partition_is_fetched_without_reconnecting_or_waiting_for_the_pending_fetch() {
-    let patient: &[_] = &[("replica.fetch.wait.max.ms", "30000"), ("replica.lag.time.max.ms", "60000")];
-    let pair = Pair::with(&[("min.insync.replicas", "2")], [patient, patient]).await;
+    let long_waits: &[_] = &[("replica.fetch.wait.max.ms", "30000"), ("replica.lag.time.max.ms", "60000")];
+    let pair = Pair::with(&[("min.insync.replicas", "2")], [long_waits, long_waits]).await;
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 0));
     for index in 2..5 {
@@ -46,13 +47,13 @@ async fn a_new_partition_is_fetched_without_reconnecting_or_waiting_for_the_pend
         // Give the follower metadata with a wrong port for the leader, so that it cannot open new connections.
         let published = node(&pair.leader).published();
         let mut image = published.image.clone();
-        let mut moved = RegisterBrokerRecord::clone(&image.brokers[&NodeId(1)]);
-        moved.end_points.iter_mut().for_each(|end_point| end_point.port = 1);
-        image.replay(&Record::from(moved));
+        let mut registration = RegisterBrokerRecord::clone(&image.brokers[&NodeId(1)]);
+        registration.end_points.iter_mut().for_each(|end_point| end_point.port = 1);
+        image.replay(&Record::from(registration));
         let follower = node(&pair.follower).clone();
         host::task::blocking(move || follower.apply_metadata(Arc::new(image), published.offset)).await.unwrap();
         assert_eq!(pair.produce_to(index, b"value", -1, 20_000).await, (ErrorCode::None, 0), "partition {index}");
     }
-    assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 1), "the other partitions should still be fetched");
+    assert_eq!(pair.produce(-1, 20_000).await, (ErrorCode::None, 1), "the original partition should still be fetched");
     pair.stop().await;
 }

@@ -30,14 +30,14 @@ fn producers_get_a_retriable_error_while_the_controller_hangs() {
     let controller = controller_runtime.block_on(node_of("controller", 1, port, &dirs[0], &[]));
     let broker = broker_runtime.block_on(node_of("broker", 2, port, &dirs[1], &[]));
     // Block the controller's only worker thread until `resume` is dropped. Its connections stay open.
-    let (resume, resumed) = std::sync::mpsc::channel::<()>();
+    let (resume, resume_rx) = std::sync::mpsc::channel::<()>();
     controller_runtime.block_on(async {
-        let (blocked, is_blocked) = tokio::sync::oneshot::channel();
+        let (blocked, blocked_rx) = tokio::sync::oneshot::channel();
         host::task::spawn(async move {
             blocked.send(()).unwrap();
-            let _ = resumed.recv();
+            let _ = resume_rx.recv();
         });
-        is_blocked.await.unwrap();
+        blocked_rx.await.unwrap();
     });
     broker_runtime.block_on(async {
         let deadline = host::clock::monotonic().plus_ms(4_000);

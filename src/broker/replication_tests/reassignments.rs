@@ -23,9 +23,9 @@ impl Pair {
         }
     }
 
-    fn is_here(&self, of: &Running) -> bool {
-        let log = node(of).logs.get(&TopicPartition::new(TOPIC, 0));
-        assert_eq!(log.is_some(), node(of).partitions.get(self.topic, PartitionIndex(0)).is_some());
+    fn is_here(&self, broker: &Running) -> bool {
+        let log = node(broker).logs.get(&TopicPartition::new(TOPIC, 0));
+        assert_eq!(log.is_some(), node(broker).partitions.get(self.topic, PartitionIndex(0)).is_some());
         log.is_some()
     }
 }
@@ -35,14 +35,15 @@ async fn a_leader_whose_replica_is_reassigned_rejects_records_and_deletes_its_lo
     let pair = Pair::start("1").await;
     pair.publish_to_follower().await;
     assert_eq!(pair.produce(-1, 10_000).await, (ErrorCode::None, 0));
-    let before = pair.replica(&pair.leader);
-    let dir = before.log().dir();
+    let old_replica = pair.replica(&pair.leader);
+    let dir = old_replica.log().dir();
     pair.reassign(&[2]).await;
-    until("the leader has resigned", || !before.is_leader()).await;
+    until("the leader has resigned", || !old_replica.is_leader()).await;
     assert_eq!(pair.produce(1, 1_000).await.0, ErrorCode::NotLeaderOrFollower);
     until("the log is deleted", || !dir.exists()).await;
     assert!(!pair.is_here(&pair.leader));
     pair.publish_to_follower().await;
+    // `pair.leader` (broker 1) and `pair.follower` (broker 2) are named after their initial roles.
     assert!(pair.replica(&pair.follower).is_leader() && pair.is_here(&pair.follower));
 
     // Assign the partition to broker 1 again. Its old log is gone, so it must fetch the record as a follower.

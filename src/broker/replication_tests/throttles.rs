@@ -27,7 +27,8 @@ impl Pair {
 }
 
 /// Throttles partition 0 on the leader or the follower, and replicates both partitions from the beginning.
-async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate: &str) {
+/// `replicas` is the topic config that lists the throttled replicas; `rate_key` names the broker config for the rate.
+async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate_key: &str) {
     let extra = [("replica.fetch.max.bytes", "20000")];
     let pair = Pair::with(&[replicas], [&[], &extra]).await;
     until("the follower leaves the ISR", || pair.isr() == [1]).await;
@@ -37,7 +38,7 @@ async fn assert_partition_0_is_copied_slowly(replicas: (&str, &str), rate: &str)
             assert_eq!(written, (ErrorCode::None, offset));
         }
     }
-    pair.set(rate, RATE).await;
+    pair.set(rate_key, RATE).await;
     pair.send_heartbeat().await;
     let begun = host::clock::monotonic();
     pair.publish_to_follower().await;

@@ -99,8 +99,8 @@ async fn only_users_with_the_right_password_can_log_in() {
         let error = connect(address, Some((mechanism, user, password))).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::PermissionDenied, "{user}: {error}");
     }
-    let mut stranger = connect(address, None).await.unwrap();
-    assert!(brokers(&mut stranger).await.is_err(), "a request without a login should close the connection");
+    let mut anonymous = connect(address, None).await.unwrap();
+    assert!(brokers(&mut anonymous).await.is_err(), "a request without a login should close the connection");
     node.stop().await.unwrap();
 }
 
@@ -126,18 +126,18 @@ async fn a_session_expires_unless_the_client_reauthenticates() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir, &[("connections.max.reauth.ms", "1500")]).await;
     let login = Some((Mechanism::Plain, "bob", "b"));
-    let mut other_node = connect(node.addresses()[0], login).await.unwrap();
-    assert_eq!(brokers(&mut other_node).await.unwrap(), 1);
+    let mut auto_reauth = connect(node.addresses()[0], login).await.unwrap();
+    assert_eq!(brokers(&mut auto_reauth).await.unwrap(), 1);
     let (deadline, port) = (host::clock::monotonic().plus_ms(30_000), node.addresses()[0].port());
     let (requests, mut responses) =
         client::connect("127.0.0.1", port, &ChannelBuilder::default(), -1, deadline).await.unwrap();
     let handshake = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str("PLAIN"));
     let authenticate =
         |token: &'static [u8]| frame(2, &SaslAuthenticateRequest::default().with_auth_bytes(Bytes::from_static(token)));
-    let (lazy, mut lazy_responses) =
+    let (expiring, mut expiring_responses) =
         client::connect("127.0.0.1", port, &ChannelBuilder::default(), -1, deadline).await.unwrap();
-    exchange(&lazy, &mut lazy_responses, &frame(1, &handshake)).await;
-    exchange(&lazy, &mut lazy_responses, &authenticate(b"\0bob\0b")).await;
+    exchange(&expiring, &mut expiring_responses, &frame(1, &handshake)).await;
+    exchange(&expiring, &mut expiring_responses, &authenticate(b"\0bob\0b")).await;
     // Re-authentications must be at least one second apart, so pause between them. No pause is needed after the initial
     // login.
     for pause_ms in [0, 1_100, 1_100] {
@@ -151,9 +151,9 @@ async fn a_session_expires_unless_the_client_reauthenticates() {
     let response = exchange(&requests, &mut responses, &authenticate(b"\0admin\0a")).await;
     let response = SaslAuthenticateResponse::decode(&mut response.slice(5..), 2).unwrap();
     assert_eq!(response.error_code, 58, "re-authenticating as another principal should fail");
-    assert_eq!(brokers(&mut other_node).await.unwrap(), 1, "`Connection` should re-authenticate automatically");
-    lazy.send(&frame(0, &MetadataRequest::default())).await.unwrap();
-    assert!(lazy_responses.next().await.is_err(), "a connection that did not re-authenticate should be closed");
+    assert_eq!(brokers(&mut auto_reauth).await.unwrap(), 1, "`Connection` should re-authenticate automatically");
+    expiring.send(&frame(0, &MetadataRequest::default())).await.unwrap();
+    assert!(expiring_responses.next().await.is_err(), "a connection that did not re-authenticate should be closed");
     node.stop().await.unwrap();
 }
 
@@ -189,18 +189,19 @@ async fn an_unusable_dynamic_key_store_or_trust_store_is_rejected() {
     let mut admin = connect(node.addresses()[0], Some((Mechanism::Plain, "admin", "a"))).await.unwrap();
     // Delete the key store file, to check that the broker compares new certificates with the one it has loaded.
     std::fs::remove_file(&copy).unwrap();
-    let (valid, invalid) = (("ssl.keystore.location", original.as_str()), model::ErrorCode::InvalidRequest.code());
+    let (valid_store, invalid_request) =
+        (("ssl.keystore.location", original.as_str()), model::ErrorCode::InvalidRequest.code());
     for configs in [
         vec![("ssl.keystore.location", "/missing")],
         vec![("ssl.keystore.location", other_subject.as_str())],
-        vec![valid, ("ssl.key.password", "wrong")],
-        vec![valid, ("ssl.truststore.location", "/missing")],
+        vec![valid_store, ("ssl.key.password", "wrong")],
+        vec![valid_store, ("ssl.truststore.location", "/missing")],
     ] {
-        assert_eq!(alter_listener(&mut admin, "tls", &configs).await, invalid, "{configs:?}");
+        assert_eq!(alter_listener(&mut admin, "tls", &configs).await, invalid_request, "{configs:?}");
     }
     // The missing file does not prevent unrelated changes.
     assert_eq!(alter_listener(&mut admin, "tls", &[("max.connections", "10")]).await, 0);
-    assert_eq!(alter_listener(&mut admin, "tls", &[valid]).await, 0);
+    assert_eq!(alter_listener(&mut admin, "tls", &[valid_store]).await, 0);
     node.stop().await.unwrap();
 }
 

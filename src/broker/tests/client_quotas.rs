@@ -16,19 +16,20 @@ use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings};
 use model::{ErrorCode, Timestamp};
 
+/// The size of each record's value, in bytes.
 const RECORD: usize = 10_000;
 
 /// Starts a single node, which measures rates over two one-second samples.
 async fn node(dir: &tempfile::TempDir) -> Running {
     let mut settings = preset::single_node();
     let data = dir.path().display().to_string();
-    let own = [
+    let overrides = [
         ("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
         ("log.dirs", &data),
         ("quota.window.num", "2"),
         ("controller.quota.window.num", "2"),
     ];
-    settings.extend(own.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+    settings.extend(overrides.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
     Running::start(NodeConfig::from_settings(settings).unwrap()).await.unwrap()
 }
 
@@ -50,6 +51,7 @@ impl Client {
         Self { id, requests, responses }
     }
 
+    /// Sends a request without waiting for a response.
     async fn request<R: Request>(&mut self, version: i16, request: &R) {
         let frame = wire::client::encode_request(request, version, 0, self.id).unwrap();
         self.requests.send(&frame).await.unwrap();
@@ -126,8 +128,8 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     for _ in 0..9 {
         assert_eq!(admin.send(9, &produce(1, 1)).await.throttle_time_ms, 0);
     }
-    let (all, _) = admin.fetch().await;
-    assert!(all > 39 * RECORD);
+    let (total_bytes, _) = admin.fetch().await;
+    assert!(total_bytes > 39 * RECORD);
     // Keep fetching until the first batch has arrived three times. The broker sends the whole batch, although it is
     // larger than one quota window allows. Throttled responses should have no records.
     let mut consumer = Client::connect(address, "limited").await;
@@ -139,7 +141,7 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
         fetched += bytes;
     }
     assert!(started.elapsed_ms() >= 2_000, "{fetched} bytes in {} ms", started.elapsed_ms());
-    assert_eq!(admin.fetch().await, (all, 0));
+    assert_eq!(admin.fetch().await, (total_bytes, 0));
     node.stop().await.unwrap();
 }
 
@@ -168,14 +170,14 @@ async fn clients_are_throttled_above_their_request_percentage_quota() {
     let mut admin = Client::connect(node.addresses()[0], "admin").await;
     admin.set_quota("limited", "request_percentage", 0.001).await;
     let mut limited = Client::connect(node.addresses()[0], "limited").await;
-    let mut throttled = 0;
+    let mut total_throttle_ms = 0;
     for _ in 0..3 {
-        throttled += limited.send(12, &MetadataRequest::default()).await.throttle_time_ms;
+        total_throttle_ms += limited.send(12, &MetadataRequest::default()).await.throttle_time_ms;
         assert_eq!(admin.send(12, &MetadataRequest::default()).await.throttle_time_ms, 0);
     }
     assert!(
-        (1_000..=2_000).contains(&throttled),
-        "each request after the first should be throttled for up to a second; total: {throttled} ms"
+        (1_000..=2_000).contains(&total_throttle_ms),
+        "each request after the first should be throttled for up to a second; total: {total_throttle_ms} ms"
     );
     node.stop().await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! Tests of clusters that run in one process, with the nodes' clocks set a week apart. They expect a change made
+//! Tests of clusters that run in one process, with the nodes' clocks set a week apart. The tests expect a change made
 //! through a broker to be visible on that broker as soon as it responds.
 
 #[path = "../test_client.rs"]
@@ -39,10 +39,10 @@ async fn send<R: Request>(port: u16, version: i16, request: R) -> R::Response {
     TestClient::connect((Ipv4Addr::LOCALHOST, port).into()).await.send(version, version, &request).await
 }
 
-/// Returns the wall-clock time at which the node with index `at` starts.
-fn start_time(at: usize) -> Timestamp {
+/// Returns the wall-clock time at which the node at `index` starts.
+fn start_time(index: usize) -> Timestamp {
     const WEEK_MS: i64 = 7 * 86_400_000;
-    Timestamp(1_900_000_000_000 + at as i64 * WEEK_MS)
+    Timestamp(1_900_000_000_000 + index as i64 * WEEK_MS)
 }
 
 struct Nodes {
@@ -53,35 +53,38 @@ struct Nodes {
 }
 
 impl Nodes {
-    /// Starts one node for each of `roles`; those with the controller role are the voters. A role may be followed by
-    /// further lines of configuration for its node.
+    /// Starts one node for each of `roles`; those with the controller role are the voters. Each string is a value of
+    /// `process.roles`, optionally followed by further lines of configuration for its node.
     async fn start(roles: &[&str]) -> Self {
         let dirs: Vec<_> = roles.iter().map(|_| tempfile::tempdir().unwrap()).collect();
         let controllers: Vec<u16> = roles.iter().map(|_| free_port()).collect();
-        let is_voter = |at: &usize| roles[*at].contains("controller");
-        let voters: Vec<String> =
-            (0..roles.len()).filter(is_voter).map(|at| format!("{}@127.0.0.1:{}", at + 1, controllers[at])).collect();
-        let systems: Vec<_> = (0..roles.len()).map(|at| System::simulated(at as u64, start_time(at))).collect();
+        let is_voter = |index: &usize| roles[*index].contains("controller");
+        let voters: Vec<String> = (0..roles.len())
+            .filter(is_voter)
+            .map(|index| format!("{}@127.0.0.1:{}", index + 1, controllers[index]))
+            .collect();
+        let systems: Vec<_> =
+            (0..roles.len()).map(|index| System::simulated(index as u64, start_time(index))).collect();
         let mut starting = Vec::new();
-        for (at, role) in roles.iter().enumerate() {
+        for (index, role) in roles.iter().enumerate() {
             let mut listeners = Vec::new();
             if role.contains("broker") {
                 listeners.push("PLAINTEXT://127.0.0.1:0".to_owned());
             }
-            if is_voter(&at) {
-                listeners.push(format!("CONTROLLER://127.0.0.1:{}", controllers[at]));
+            if is_voter(&index) {
+                listeners.push(format!("CONTROLLER://127.0.0.1:{}", controllers[index]));
             }
             let text = format!(
                 "process.roles={role}\nnode.id={}\nlisteners={}\ncontroller.listener.names=CONTROLLER\n\
                  controller.quorum.voters={}\nlog.dirs={}\n",
-                at + 1,
+                index + 1,
                 listeners.join(","),
                 voters.join(","),
-                dirs[at].path().display(),
+                dirs[index].path().display(),
             );
             let config = NodeConfig::from_text(&text, &[]).unwrap();
             broker::format(&config, &ClusterId(CLUSTER.into()).0, Default::default()).unwrap();
-            starting.push(host::task::spawn(systems[at].run(Running::start(config))));
+            starting.push(host::task::spawn(systems[index].run(Running::start(config))));
         }
         let mut running = Vec::new();
         for node in starting {
@@ -102,11 +105,11 @@ fn name(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// Creates a topic through each broker, and fetches its metadata from the same broker at once.
+/// Creates a topic through each broker, and fetches its metadata from the same broker immediately afterwards.
 async fn each_broker_creates(nodes: &Nodes, brokers: &[usize], replicas: i16) {
-    for at in brokers {
-        let port = nodes.running[*at].addresses()[0].port();
-        let topic = format!("through-{at}");
+    for index in brokers {
+        let port = nodes.running[*index].addresses()[0].port();
+        let topic = format!("through-{index}");
         let topic_request = CreatableTopic::default()
             .with_name(name(&topic).into())
             .with_num_partitions(3)
@@ -168,8 +171,8 @@ async fn auto_created_topics_get_the_defaults_of_the_controller_unless_the_broke
     let controller = "controller\nnum.partitions=3\ndefault.replication.factor=2";
     let nodes = Nodes::start(&[controller, "broker", "broker\nnum.partitions=1\ndefault.replication.factor=1"]).await;
     let mut sizes = Vec::new();
-    for (at, topic) in [(1, "a"), (2, "b")] {
-        let partitions = auto_create(&nodes.running[at], topic).await.partitions;
+    for (index, topic) in [(1, "a"), (2, "b")] {
+        let partitions = auto_create(&nodes.running[index], topic).await.partitions;
         sizes.push((partitions.len(), partitions[0].replica_nodes.len()));
     }
     nodes.stop().await;
@@ -186,8 +189,8 @@ async fn auto_created_topics_count_against_the_quota_of_the_client() {
     assert_eq!(send(nodes.running[0].addresses()[0].port(), 1, request).await.entries[0].error_code, 0);
     let mut error_codes = Vec::new();
     // The first topic uses up the quota.
-    for (at, topic) in [(1, "a"), (1, "b"), (0, "c")] {
-        error_codes.push(auto_create(&nodes.running[at], topic).await.error_code);
+    for (index, topic) in [(1, "a"), (1, "b"), (0, "c")] {
+        error_codes.push(auto_create(&nodes.running[index], topic).await.error_code);
     }
     nodes.stop().await;
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
@@ -197,10 +200,10 @@ async fn auto_created_topics_count_against_the_quota_of_the_client() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_append_time_comes_from_the_leaders_clock() {
     let nodes = Nodes::start(&["broker,controller", "broker"]).await;
-    for at in 0..2 {
-        let port = nodes.running[at].addresses()[0].port();
-        let topic_name = name(&format!("led-by-{at}"));
-        let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![BrokerId(at as i32 + 1)]);
+    for index in 0..2 {
+        let port = nodes.running[index].addresses()[0].port();
+        let topic_name = name(&format!("led-by-{index}"));
+        let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![BrokerId(index as i32 + 1)]);
         let config = CreatableTopicConfig::default().with_name(name("message.timestamp.type"));
         let topic = CreatableTopic::default()
             .with_name(topic_name.clone().into())
@@ -216,8 +219,8 @@ async fn log_append_time_comes_from_the_leaders_clock() {
         let topic = TopicProduceData::default().with_name(topic_name.into()).with_partition_data(vec![data]);
         let request = ProduceRequest::default().with_acks(1).with_timeout_ms(10_000).with_topic_data(vec![topic]);
         let produced = &send(port, 12, request).await.responses[0].partition_responses[0];
-        let age = produced.log_append_time_ms - start_time(at).0;
-        assert!(produced.error_code == 0 && (0..600_000).contains(&age), "{produced:?}");
+        let since_start_ms = produced.log_append_time_ms - start_time(index).0;
+        assert!(produced.error_code == 0 && (0..600_000).contains(&since_start_ms), "{produced:?}");
     }
     nodes.stop().await;
 }

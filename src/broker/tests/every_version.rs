@@ -34,15 +34,15 @@ fn send<R: Request>(client: &mut TestClient, version: i16, layout: i16, request:
     Handle::current().block_on(client.send(version, layout, request))
 }
 
-/// Sends the request in every advertised version of the API. Versions above `newest_layout` reuse the encoding of
-/// `newest_layout`.
-fn send_all_versions<R: Request>(stream: &mut TestClient, newest_layout: i16, request: impl Fn(i16) -> R) {
+/// Sends the request in every advertised version of the API. `newest_layout` is the newest version that
+/// `kafka-protocol` can encode; later versions reuse its encoding.
+fn send_all_versions<R: Request>(client: &mut TestClient, newest_layout: i16, request: impl Fn(i16) -> R) {
     let api = broker::apis::APIS.iter().find(|api| api.key as i16 == R::KEY).unwrap();
     for version in api.min..=api.max.min(newest_layout) {
-        send(stream, version, version, &request(version));
+        send(client, version, version, &request(version));
     }
     for version in newest_layout + 1..=api.max {
-        send(stream, version, newest_layout, &request(newest_layout));
+        send(client, version, newest_layout, &request(newest_layout));
     }
 }
 
@@ -59,12 +59,12 @@ async fn every_version_has_a_response() {
         let mut stream = connect(address);
         let s = &mut stream;
         send_all_versions(s, 4, |version| {
-            let named = ApiVersionsRequest::default();
+            let request = ApiVersionsRequest::default();
             if version < 3 {
-                return named;
+                return request;
             }
             let text = StrBytes::from_static_str("test");
-            named.with_client_software_name(text.clone()).with_client_software_version(text)
+            request.with_client_software_name(text.clone()).with_client_software_version(text)
         });
         send_all_versions(s, 7, |_| {
             let topic = create_topics_request::CreatableTopic::default().with_name(name());
@@ -201,8 +201,8 @@ async fn every_version_has_a_response() {
 }
 
 /// Waits until all coordinators are loaded.
-fn wait_until_loaded(stream: &mut TestClient) {
-    while send(stream, 5, 5, &ListGroupsRequest::default()).error_code == 14 {
+fn wait_until_loaded(client: &mut TestClient) {
+    while send(client, 5, 5, &ListGroupsRequest::default()).error_code == 14 {
         std::thread::yield_now();
     }
 }
@@ -300,10 +300,10 @@ fn classic_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid) 
         let response = send(s, v, v, &OffsetFetch(fetch)).topics.remove(0).partitions.remove(0);
         (response.committed_offset, response.metadata)
     } else {
-        let named = offset_fetch_request::OffsetFetchRequestTopics::default().with_partition_indexes(vec![0]);
-        let named = if v < 10 { named.with_name(name()) } else { named.with_topic_id(topic) };
+        let requested = offset_fetch_request::OffsetFetchRequestTopics::default().with_partition_indexes(vec![0]);
+        let requested = if v < 10 { requested.with_name(name()) } else { requested.with_topic_id(topic) };
         let group_request = offset_fetch_request::OffsetFetchRequestGroup::default().with_group_id(group.clone());
-        let fetch = fetch.with_groups(vec![group_request.with_topics(Some(vec![named]))]);
+        let fetch = fetch.with_groups(vec![group_request.with_topics(Some(vec![requested]))]);
         let response = send(s, v, v, &OffsetFetch(fetch)).groups.remove(0).topics.remove(0).partitions.remove(0);
         (response.committed_offset, response.metadata)
     };
@@ -326,10 +326,10 @@ fn classic_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid) 
         _ => send(s, v, v, &leave.with_members(vec![leaving])).members[0].error_code,
     };
     assert_eq!(left, 0, "version {version}");
-    let forgotten = offset_delete_request::OffsetDeleteRequestTopic::default().with_name(name());
-    let forgotten = forgotten.with_partitions(vec![offset_delete_request::OffsetDeleteRequestPartition::default()]);
-    let forget = OffsetDeleteRequest::default().with_group_id(group).with_topics(vec![forgotten]);
-    assert_eq!(send(s, 0, 0, &forget).topics[0].partitions[0].error_code, 0, "version {version}");
+    let to_delete = offset_delete_request::OffsetDeleteRequestTopic::default().with_name(name());
+    let to_delete = to_delete.with_partitions(vec![offset_delete_request::OffsetDeleteRequestPartition::default()]);
+    let delete_offsets = OffsetDeleteRequest::default().with_group_id(group).with_topics(vec![to_delete]);
+    assert_eq!(send(s, 0, 0, &delete_offsets).topics[0].partitions[0].error_code, 0, "version {version}");
     assert_eq!(send(s, version.min(2), version.min(2), &delete).results[0].error_code, 0, "version {version}");
 }
 
@@ -385,7 +385,7 @@ async fn consumer_groups_work_in_every_version() {
 fn consumer_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid) {
     let group = GroupId(StrBytes::from_string(format!("c{version}")));
     let heartbeat = ConsumerGroupHeartbeatRequest::default().with_group_id(group.clone()).with_rebalance_timeout_ms(-1);
-    let joins = heartbeat
+    let join = heartbeat
         .clone()
         .with_rebalance_timeout_ms(5_000)
         .with_subscribed_topic_names(Some(vec![name()]))
@@ -396,12 +396,12 @@ fn consumer_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid)
         _ => StrBytes::from_static_str("me"),
     };
     if version > 0 {
-        let refused = send(s, version, version, &joins);
+        let refused = send(s, version, version, &join);
         assert_eq!((refused.error_code, refused.member_id), (42, None), "an empty member id should be invalid");
     }
     // Retry while the coordinator is loading (error 14, COORDINATOR_LOAD_IN_PROGRESS).
     let joined = loop {
-        let joined = send(s, version, version, &joins.clone().with_member_id(member.clone()));
+        let joined = send(s, version, version, &join.clone().with_member_id(member.clone()));
         if joined.error_code != 14 {
             break joined;
         }

@@ -90,7 +90,7 @@ impl Client {
     }
 
     /// Writes a marker to partition 0 of a topic.
-    fn end(&mut self, topic: &str, epoch: i16, commit: bool, coordinator_epoch: i32, version: i8) -> ErrorCode {
+    fn end(&mut self, topic: &str, epoch: i16, commit: bool, coordinator_epoch: i32, txn_version: i8) -> ErrorCode {
         let topic = WritableTxnMarkerTopic {
             name: topic.into(),
             partition_indexes: vec![PartitionIndex(0)],
@@ -102,7 +102,7 @@ impl Client {
             transaction_result: commit,
             topics: vec![topic],
             coordinator_epoch,
-            transaction_version: version,
+            transaction_version: txn_version,
             ..Default::default()
         };
         let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
@@ -110,7 +110,7 @@ impl Client {
         ErrorCode::from_code(response.markers[0].topics[0].partitions[0].error_code).unwrap()
     }
 
-    /// Fetches committed records starting at offset `from`. Returns the last stable offset, whether there are records,
+    /// Fetches with `read_committed` from offset `from`. Returns the last stable offset, whether there are records,
     /// and the first offsets of aborted transactions.
     fn fetch(&mut self, from: i64) -> (i64, bool, Vec<i64>) {
         let partition = FetchPartition::default().with_partition_max_bytes(10_000).with_fetch_offset(from);

@@ -1,4 +1,4 @@
-//! Ottla's own tagged fields over a socket: the producers of a topic, and the history of classic and consumer groups.
+//! End-to-end tests of Ottla's own tagged fields: a topic's producers, and the history of classic and consumer groups.
 
 use broker::Running;
 use client::{ChannelBuilder, RequestSender, ResponseReceiver};
@@ -22,13 +22,13 @@ fn text(text: &str) -> StrBytes {
 async fn node(dir: &tempfile::TempDir) -> Running {
     let mut settings = preset::single_node();
     let data = dir.path().display().to_string();
-    let own = [
+    let overrides = [
         ("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
         ("log.dirs", &data),
         ("offsets.topic.num.partitions", "1"),
         ("group.initial.rebalance.delay.ms", "0"),
     ];
-    settings.extend(own.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+    settings.extend(overrides.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
     Running::start(NodeConfig::from_settings(settings).unwrap()).await.unwrap()
 }
 
@@ -74,7 +74,7 @@ impl Client {
         assert_eq!(self.send(&request).await.responses[0].partition_responses[0].error_code, 0);
     }
 
-    /// Waits for the coordinator of a group.
+    /// Waits until the group's coordinator is available and has finished loading.
     async fn find_coordinator(&mut self, group: &str) {
         let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![text(group)]);
         while self.send(&request).await.coordinators[0].error_code != 0 {}
@@ -137,14 +137,14 @@ async fn the_coordinator_of_a_classic_group_knows_its_history() {
     let request = DescribeGroupsRequest::default().with_groups(vec![text("g").into()]);
     assert!(client.send(&request).await.groups[0].unknown_tagged_fields.is_empty());
     let request = request.with_unknown_tagged_fields(own_fields::request::<GroupHistory>());
-    let reasons = reasons(&client.send(&request).await.groups[0].unknown_tagged_fields);
+    let events = reasons(&client.send(&request).await.groups[0].unknown_tagged_fields);
     let expected = [
         "shop joined: a new worker",
         " generation 1 began (members: 1)",
         "shop left: the worker stops",
         " generation 2 began (members: 0)",
     ];
-    assert_eq!(reasons[1..], expected, "these events should follow the coordinator's start event");
+    assert_eq!(events[1..], expected, "these events should follow the coordinator's start event");
     node.stop().await.unwrap();
 }
 
@@ -166,9 +166,9 @@ async fn the_coordinator_of_a_consumer_group_knows_its_history() {
     let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![text("g").into()]);
     assert!(client.send(&request).await.groups[0].unknown_tagged_fields.is_empty());
     let request = request.with_unknown_tagged_fields(own_fields::request::<GroupHistory>());
-    let reasons = reasons(&client.send(&request).await.groups[0].unknown_tagged_fields);
+    let events = reasons(&client.send(&request).await.groups[0].unknown_tagged_fields);
     let expected =
         ["shop joined; topics: orders", " epoch 2 began with a new target assignment (members: 1)", "shop left"];
-    assert_eq!(reasons[1..], expected, "these events should follow the coordinator's start event");
+    assert_eq!(events[1..], expected, "these events should follow the coordinator's start event");
     node.stop().await.unwrap();
 }

@@ -30,7 +30,7 @@ const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 /// metadata log, and the controllers must log in to each other before they have loaded it.
 fn config(id: usize, ports: &[u16], dir: &tempfile::TempDir) -> NodeConfig {
     let voters: Vec<String> =
-        ports.iter().enumerate().map(|(at, port)| format!("{}@127.0.0.1:{port}", at + 1)).collect();
+        ports.iter().enumerate().map(|(index, port)| format!("{}@127.0.0.1:{port}", index + 1)).collect();
     let text = format!(
         "process.roles=broker,controller
          node.id={id}
@@ -77,8 +77,8 @@ impl Cluster {
             security::add_scram::parse(&user, Bytes::from_static(b"salt")).unwrap()
         });
         let mut starting = Vec::new();
-        for (at, dir) in dirs.iter().enumerate() {
-            let config = config(at + 1, &ports, dir);
+        for (index, dir) in dirs.iter().enumerate() {
+            let config = config(index + 1, &ports, dir);
             broker::format(&config, CLUSTER, FormatOptions { users: users.to_vec(), ..Default::default() }).unwrap();
             starting.push(host::task::spawn(Running::start(config)));
         }
@@ -89,12 +89,12 @@ impl Cluster {
         Self { nodes, ports, dirs }
     }
 
-    async fn log_in(&self, at: usize, user: &str) -> Connection {
+    async fn log_in(&self, index: usize, user: &str) -> Connection {
         let config = Arc::new(ArcSwap::from_pointee(config(1, &self.ports, &self.dirs[0])));
         let mechanism = Mechanism::Scram(ScramMechanism::Sha512);
         let login = Some(Login::Password { mechanism, user: user.into(), password: "n".into() });
         let channel = ChannelBuilder { tls: Some(ClientTls::new(&config, "SECURE").unwrap()), login, metrics: None };
-        let port = self.nodes[at].addresses()[0].port();
+        let port = self.nodes[index].addresses()[0].port();
         Connection::connect("localhost", port, &channel, -1, "test".into(), deadline()).await.unwrap()
     }
 
@@ -133,21 +133,21 @@ async fn produce(client: &mut Connection, partition: i32) -> i16 {
 async fn nodes_log_in_to_each_other() {
     let cluster = Cluster::start().await;
     assert_eq!(create(&mut cluster.log_in(0, "node").await, "t").await, 0);
-    for at in 0..3 {
-        let (mut client, deadline) = (cluster.log_in(at, "node").await, deadline());
+    for index in 0..3 {
+        let (mut client, deadline) = (cluster.log_in(index, "node").await, deadline());
         // Wait until this broker reports a full ISR for every partition.
         let topic = MetadataRequestTopic::default().with_name(Some(TopicName("t".into())));
         let request = MetadataRequest::default().with_topics(Some(vec![topic]));
-        let led = loop {
+        let led_partition = loop {
             let response = client.call(&request, deadline).await.unwrap();
             let partitions = &response.topics[0].partitions;
             if partitions.len() == 3 && partitions.iter().all(|it| it.isr_nodes.len() == 3) {
-                break partitions.iter().find(|it| it.leader_id.0 == at as i32 + 1).unwrap().partition_index;
+                break partitions.iter().find(|it| it.leader_id.0 == index as i32 + 1).unwrap().partition_index;
             }
             assert!(host::clock::monotonic() < deadline, "{response:?}");
         };
         // Produce with acks=all: success proves that both followers have logged in to this broker and fetched.
-        assert_eq!(produce(&mut client, led).await, 0);
+        assert_eq!(produce(&mut client, led_partition).await, 0);
     }
     cluster.stop().await;
 }
@@ -168,9 +168,9 @@ async fn the_controller_authorizes_the_principal_in_an_envelope() {
     assert_eq!(cluster.log_in(0, "node").await.call(&request, deadline()).await.unwrap().results[0].error_code, 0);
     // Try every node. Two of them forward Alice's requests to the active controller while logged in as a super user,
     // but her ACLs must still apply.
-    for at in 0..3 {
-        let mut alice = cluster.log_in(at, "alice").await;
-        assert_eq!(create(&mut alice, &format!("alice-{at}")).await, 0);
+    for index in 0..3 {
+        let mut alice = cluster.log_in(index, "alice").await;
+        assert_eq!(create(&mut alice, &format!("alice-{index}")).await, 0);
         assert_eq!(create(&mut alice, "other").await, ErrorCode::TopicAuthorizationFailed.code());
     }
     cluster.stop().await;

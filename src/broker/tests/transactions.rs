@@ -1,4 +1,4 @@
-//! End-to-end tests of transactions, from AddPartitionsToTxn to the markers: in all API versions, and across a restart.
+//! End-to-end tests of transactions, from AddPartitionsToTxn to the markers: across API versions and across a restart.
 
 #[path = "../test_client.rs"]
 mod test_client;
@@ -141,7 +141,7 @@ impl Client {
         response.transaction_states.remove(0)
     }
 
-    /// Waits until the markers of the last transaction are written.
+    /// Waits until the markers of the last transaction are written, and returns the transaction's state.
     fn until_complete(&mut self) -> String {
         let state = until(|| self.describe(), |state| !state.transaction_state.starts_with("Prepare"));
         state.transaction_state.to_string()
@@ -193,12 +193,12 @@ const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn transactions_work_in_every_version() {
+async fn transactions_work_in_every_version_of_end_txn() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;
     with_client(&node, |client| {
         client.create_topic();
-        let mut committed = Vec::new();
+        let mut values = Vec::new();
         for version in 0..=5 {
             let producer = client.init(version);
             let added = client.add_partitions(version.min(3), producer, TOPIC);
@@ -206,18 +206,18 @@ async fn transactions_work_in_every_version() {
             let value = format!("version {version}");
             assert_eq!(client.produce(11, producer, 0, &value), [0; PARTITIONS as usize], "version {version}");
             assert_eq!(client.describe().transaction_state.as_str(), "Ongoing");
-            assert_eq!(client.read(1, READ_COMMITTED).0, committed, "the open transaction should be invisible");
-            let is_committed = version % 2 == 1;
-            let next = client.end(version, producer, is_committed).unwrap();
+            assert_eq!(client.read(1, READ_COMMITTED).0, values, "the open transaction should be invisible");
+            let should_commit = version % 2 == 1;
+            let next = client.end(version, producer, should_commit).unwrap();
             // Check the returned epoch only for EndTxn v5, which bumps it for the next transaction (KIP-890).
             let expected = if version == 5 { Producer { epoch: producer.epoch + 1, ..producer } } else { next };
             assert_eq!(next, expected);
-            assert_eq!(client.until_complete(), if is_committed { "CompleteCommit" } else { "CompleteAbort" });
-            committed.push(value);
-            let aborted = committed.len().div_ceil(2);
+            assert_eq!(client.until_complete(), if should_commit { "CompleteCommit" } else { "CompleteAbort" });
+            values.push(value);
+            let aborted = values.len().div_ceil(2);
             for partition in 0..PARTITIONS {
                 // Expect the aborted records too: the broker returns them, and the consumer has to filter them out.
-                assert_eq!(client.read(partition, READ_COMMITTED), (committed.clone(), aborted), "version {version}");
+                assert_eq!(client.read(partition, READ_COMMITTED), (values.clone(), aborted), "version {version}");
             }
         }
     })
@@ -264,8 +264,8 @@ async fn a_second_producer_fences_the_first() {
             "EndTxn v1 should return INVALID_PRODUCER_EPOCH, because it predates PRODUCER_FENCED"
         );
         assert_eq!(client.end(4, first, true), Err(ErrorCode::ProducerFenced.code()));
-        let fenced = ErrorCode::InvalidProducerEpoch.code();
-        assert_eq!(client.produce(11, first, 1, "late"), [fenced; PARTITIONS as usize]);
+        let invalid_epoch = ErrorCode::InvalidProducerEpoch.code();
+        assert_eq!(client.produce(11, first, 1, "late"), [invalid_epoch; PARTITIONS as usize]);
     })
     .await;
     node.stop().await.unwrap();

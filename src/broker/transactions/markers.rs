@@ -18,7 +18,7 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 
 use crate::node::Node;
 
-/// Soft limit on the partitions in one WriteTxnMarkers request. Markers are not split, so the last one may exceed it.
+/// Soft limit on the partitions in one WriteTxnMarkers request. Markers are not split, so a request may exceed it.
 const MAX_PARTITIONS: usize = 10_000;
 
 /// Results by partition. A partition without an entry needs a retry.
@@ -45,11 +45,16 @@ struct QueuedMarker {
 
 impl MarkerSender {
     /// Makes one attempt to write a transaction's markers. The caller must retry partitions missing from the results.
-    pub async fn write(&self, node: &Arc<Node>, request: MarkerRequest, epoch: LeaderEpoch) -> MarkerResults {
+    pub async fn write(
+        &self,
+        node: &Arc<Node>,
+        request: MarkerRequest,
+        coordinator_epoch: LeaderEpoch,
+    ) -> MarkerResults {
         let MarkerRequest { id, producer, commit, partitions, version } = request;
         let published = node.published();
         let (by_leader, mut results) = destinations(&published.image, partitions);
-        let knows_version = published.image.metadata_version().is_some_and(MetadataVersion::has_marker_versions);
+        let has_marker_versions = published.image.metadata_version().is_some_and(MetadataVersion::has_marker_versions);
         let mut writes = JoinSet::new();
         for (leader, topics) in by_leader {
             let marker = WritableTxnMarker {
@@ -57,8 +62,8 @@ impl MarkerSender {
                 producer_epoch: producer.epoch,
                 transaction_result: commit,
                 topics,
-                coordinator_epoch: epoch.0,
-                transaction_version: if knows_version { version as i8 } else { 0 },
+                coordinator_epoch: coordinator_epoch.0,
+                transaction_version: if has_marker_versions { version as i8 } else { 0 },
                 ..Default::default()
             };
             if leader == node.id() {
@@ -88,12 +93,12 @@ impl MarkerSender {
 impl Channel {
     /// Sends a marker with the next request, and returns its results.
     async fn send(self: Arc<Self>, node: Arc<Node>, to: NodeId, marker: WritableTxnMarker) -> Results {
-        let (results, mut received) = oneshot::channel();
-        self.queue.lock().push_back(QueuedMarker { marker, results });
+        let (sender, mut receiver) = oneshot::channel();
+        self.queue.lock().push_back(QueuedMarker { marker, results: sender });
         loop {
             let pool = self.pool.lock().await;
             // Check for results first: another task may have sent this marker while this task waited for the lock.
-            match received.try_recv() {
+            match receiver.try_recv() {
                 Ok(results) => return results,
                 Err(oneshot::error::TryRecvError::Closed) => return Results::new(),
                 Err(oneshot::error::TryRecvError::Empty) => {}
@@ -101,9 +106,9 @@ impl Channel {
             let (markers, senders) = self.next_request();
             let response = call(&node, &pool, to, WriteTxnMarkersRequest { markers, ..Default::default() }).await;
             let mut by_producer = response.map(by_producer).unwrap_or_default();
-            for (producer, results) in senders {
+            for (producer, sender) in senders {
                 // Ignore a send error: the receiver is gone only if the node is stopping.
-                let _ = results.send(by_producer.remove(&producer).unwrap_or_default());
+                let _ = sender.send(by_producer.remove(&producer).unwrap_or_default());
             }
         }
     }

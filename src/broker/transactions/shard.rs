@@ -66,7 +66,7 @@ impl CoordinatorShard for Transactions {
             Command::WriteMarkers(request) => {
                 Some(Event::MarkersWritten(services.markers.write(&node, request, epoch).await))
             }
-            // Allocate one id rather than a range, because all coordinators on this broker share one block of ids.
+            // Return a range of just one id, because all shards on this broker share one block of ids.
             Command::AllocateProducerId => Some(Event::ProducerIds(match node.next_producer_id().await {
                 Ok(id) => id.0..id.0.saturating_add(1),
                 Err(error) => {

@@ -40,8 +40,8 @@ struct CoordinatorBroker {
 }
 
 impl AddPartitionsToTxnManager {
-    /// Asks the coordinator whether a transaction is open and includes the partitions. With `adds_partitions` the
-    /// coordinator adds them. Waits for an earlier request to the same broker, if there is one.
+    /// Asks the coordinator whether a transaction is open and includes the partitions. If `adds_partitions` is true,
+    /// asks it to add them instead. Waits for an earlier request to the same broker, if there is one.
     ///
     /// # Errors
     /// COORDINATOR_NOT_AVAILABLE, NETWORK_EXCEPTION, or a top-level error in the coordinator's response.
@@ -83,7 +83,7 @@ async fn send_all(node: Arc<Node>, broker: Arc<CoordinatorBroker>) {
             Some(response) => errors_by_transaction(response),
             None => Err(ErrorCode::NetworkException),
         };
-        // Ignore send errors: the receiver is gone if the client has disconnected.
+        // Ignore errors from `waiter.send`: the receiver is gone if the client has disconnected.
         match result {
             Err(error) => transactions.into_iter().for_each(|it| drop(it.waiter.send(Err(error)))),
             Ok(mut errors) => transactions.into_iter().for_each(|it| {

@@ -32,6 +32,7 @@ pub async fn run(args: &Topics) -> Result<String> {
                 // is invalid or ACLs hide it.
                 Some(_) if args.if_exists => Ok(String::new()),
                 Some((topic, code)) if code == ErrorCode::UnknownTopicOrPartition.code() => {
+                    // Use the same wording as Kafka's tool.
                     bail!("Topic '{topic}' does not exist as expected")
                 }
                 Some((topic, code)) => bail!("Topic '{topic}' cannot be described: {}", failure(code, None)),
@@ -88,13 +89,13 @@ fn describe(topic: &MetadataResponseTopic) -> String {
     let name = name(topic);
     let mut partitions: Vec<_> = topic.partitions.iter().collect();
     partitions.sort_by_key(|partition| partition.partition_index);
-    let replicas = partitions.first().map_or(0, |partition| partition.replica_nodes.len());
+    let replication_factor = partitions.first().map_or(0, |partition| partition.replica_nodes.len());
     let id = model::Uuid(topic.topic_id);
     let mut out = String::new();
     let count = partitions.len();
     line(
         &mut out,
-        format_args!("Topic: {name}\tTopicId: {id}\tPartitionCount: {count}\tReplicationFactor: {replicas}"),
+        format_args!("Topic: {name}\tTopicId: {id}\tPartitionCount: {count}\tReplicationFactor: {replication_factor}"),
     );
     for partition in partitions {
         let leader = match partition.leader_id.0 {

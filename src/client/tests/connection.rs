@@ -18,9 +18,9 @@ async fn connected(peer: &Peer) -> (Connection, PeerConnection) {
     (connection.unwrap(), accepted)
 }
 
-fn api_versions(to: Received, ranges: &[(i16, i16, i16)]) -> BytesMut {
+fn api_versions(request: Received, ranges: &[(i16, i16, i16)]) -> BytesMut {
     let mut body = BytesMut::new();
-    body.put_i32(to.correlation_id);
+    body.put_i32(request.correlation_id);
     body.put_i16(0);
     body.put_i32(ranges.len() as i32);
     for (key, min, max) in ranges {
@@ -32,7 +32,7 @@ fn api_versions(to: Received, ranges: &[(i16, i16, i16)]) -> BytesMut {
 }
 
 #[tokio::test]
-async fn an_older_peer_gets_requests_in_its_own_version() {
+async fn requests_use_the_newest_version_that_an_older_peer_supports() {
     let (mut connection, mut peer) = connected(&Peer::bind()).await;
     let replica = ReplicaState::default().with_log_end_offset(9).with_last_fetch_timestamp(7);
     let partition = PartitionData::default().with_current_voters(vec![replica]);
@@ -82,12 +82,12 @@ async fn a_response_that_misses_its_deadline_is_skipped() {
 async fn a_wrong_correlation_id_breaks_the_connection() {
     let (mut connection, mut peer) = connected(&Peer::bind()).await;
     let request = AllocateProducerIdsRequest::default();
-    let out_of_order = async {
+    let respond_with_wrong_id = async {
         let received = peer.request().await;
         let other = Received { correlation_id: received.correlation_id + 1, ..received };
         peer.respond::<AllocateProducerIdsRequest>(other, &allocated(1)).await;
     };
-    let (response, ()) = tokio::join!(connection.call(&request, far()), out_of_order);
+    let (response, ()) = tokio::join!(connection.call(&request, far()), respond_with_wrong_id);
     assert_eq!(response.unwrap_err().kind(), ErrorKind::InvalidData);
     assert_eq!(connection.call(&request, far()).await.unwrap_err().kind(), ErrorKind::BrokenPipe);
 }
@@ -96,26 +96,26 @@ async fn a_wrong_correlation_id_breaks_the_connection() {
 async fn the_idle_timeout_expires_for_a_silent_peer_but_not_for_a_slow_one() {
     let (mut connection, mut peer) = connected(&Peer::bind()).await;
     let request = AllocateProducerIdsRequest::default();
-    let second = Duration::from_secs(1);
+    let one_second = Duration::from_secs(1);
     let slow = async {
         let received = peer.request().await;
         let mut frame = BytesMut::from(&[0, 0, 0, 24][..]);
         frame.put_i32(received.correlation_id);
         frame.put_bytes(0, 20);
         for bytes in frame.chunks(9) {
-            host::task::sleep(second).await;
+            host::task::sleep(one_second).await;
             peer.responses.send(bytes).await.unwrap();
         }
     };
     tokio::time::pause();
-    let (response, ()) = tokio::join!(connection.call_with_idle_timeout(&request, second * 3 / 2), slow);
+    let (response, ()) = tokio::join!(connection.call_with_idle_timeout(&request, one_second * 3 / 2), slow);
     assert_eq!(response.unwrap(), allocated(0));
-    let silent = connection.call_with_idle_timeout(&request, second * 3 / 2).await;
+    let silent = connection.call_with_idle_timeout(&request, one_second * 3 / 2).await;
     assert_eq!(silent.unwrap_err().kind(), ErrorKind::TimedOut);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_address_that_drops_packets_leaves_time_for_the_next() {
+async fn if_an_address_drops_packets_the_next_one_is_tried_before_the_deadline() {
     let [silent, alive] = [1, 2].map(|host: u8| std::net::SocketAddr::from(([10, 0, 0, host], 9093)));
     let connect = |address: std::net::SocketAddr| async move {
         if address == silent {

@@ -80,9 +80,9 @@ async fn a_connection_that_the_peer_closed_while_idle_is_not_used() {
 #[tokio::test]
 async fn idle_connections_are_limited_in_number_and_age() {
     let (peer, pool) = (Peer::bind(), Arc::new(Pool::new("test".into(), ChannelBuilder::default())));
-    let idle = |now| std::iter::from_fn(|| pool.take(&peer.address, now)).count();
+    let drain_idle = |now| std::iter::from_fn(|| pool.take(&peer.address, now)).count();
     let _connections = call_at_once(&pool, &peer, MAX_IDLE + 2).await;
-    assert_eq!(idle(monotonic().plus(MAX_IDLE_TIME / 2)), MAX_IDLE);
+    assert_eq!(drain_idle(monotonic().plus(MAX_IDLE_TIME / 2)), MAX_IDLE);
     let _connections = call_at_once(&pool, &peer, 2).await;
-    assert_eq!(idle(monotonic().plus(MAX_IDLE_TIME)), 0);
+    assert_eq!(drain_idle(monotonic().plus(MAX_IDLE_TIME)), 0);
 }

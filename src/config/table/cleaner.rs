@@ -8,7 +8,7 @@ keys! {
     "log.cleaner.threads" Int "1" at_least(0), Medium ClusterWide,
         "Threads that compact logs. A dynamic update can at most halve or double the value.";
     "log.cleaner.io.max.bytes.per.second" Double "1.7976931348623157E308" any(), Medium ClusterWide,
-        "Maximum rate at which all cleaner threads read and write, in bytes per second.";
+        "Maximum combined read and write rate of all cleaner threads, in bytes per second.";
     "log.cleaner.dedupe.buffer.size" Long "134217728" any(), Medium ClusterWide,
         "Total memory for the offset maps of all cleaner threads. Must be more than 1 MiB per thread.";
     "log.cleaner.io.buffer.size" Int "524288" at_least(0), Medium ClusterWide,

@@ -10,5 +10,6 @@ keys! {
     "interval.ms" Int "300000" any(), Medium Resource,
         "Interval at which clients push their metrics, from 100 to 3600000.";
     "match" List "" list(), Medium Resource,
-        "Clients that the subscription applies to, as name=regular expression, comma separated. All expressions must match; an empty list matches all clients.";
+        "Clients that the subscription applies to, as comma-separated attribute=regex entries. All entries must match; \
+         an empty list matches all clients.";
 }

@@ -6,13 +6,13 @@ use crate::validator::{Validator, any, at_least};
 keys! {
     pub(crate) ROWS;
     "consumer.session.timeout.ms" Int "45000" at_least(1), Medium Resource,
-        "Session timeout of the members: without a heartbeat for this time, a member is removed from the group.";
+        "If a member sends no heartbeat for this long, it is removed from the group.";
     "consumer.heartbeat.interval.ms" Int "5000" at_least(1), Medium Resource,
         "Heartbeat interval of the members.";
     "consumer.assignment.interval.ms" Int "1000" at_least(0), Medium Resource,
-        "Minimum time between two assignments of this consumer group.";
+        "Minimum time between assignment updates in this consumer group.";
     "share.session.timeout.ms" Int "45000" at_least(1), Medium Resource,
-        "Session timeout of the members: without a heartbeat for this time, a member is removed from the share group.";
+        "If a member sends no heartbeat for this long, it is removed from the share group.";
     "share.heartbeat.interval.ms" Int "5000" at_least(1), Medium Resource,
         "Heartbeat interval of the share group's members.";
     "share.record.lock.duration.ms" Int "30000" at_least(1000), Medium Resource,
@@ -22,21 +22,21 @@ keys! {
     "share.partition.max.record.locks" Int "2000" at_least(100), Medium Resource,
         "Maximum number of locked records of a partition.";
     "share.auto.offset.reset" String "latest" Validator::OffsetReset, Medium Resource,
-        "Start offset in partitions that are new to the group: latest, earliest, or by_duration: with an ISO 8601 duration, such as by_duration:PT1H.";
+        "Start offset in partitions new to the group: latest, earliest, or by_duration:<ISO 8601 duration>.";
     "share.isolation.level" String "read_uncommitted" Validator::OneOf(&["read_committed", "read_uncommitted"]), Medium Resource,
         "Isolation level: read_committed delivers records of transactions only after the commit.";
     "share.renew.acknowledge.enable" Boolean "true" any(), Medium Resource,
         "Permits members to renew the lock on a record.";
     "share.assignment.interval.ms" Int "1000" at_least(0), Medium Resource,
-        "Minimum time between two assignments of this share group.";
+        "Minimum time between assignment updates in this share group.";
     "streams.session.timeout.ms" Int "45000" at_least(1), Medium Resource,
-        "Session timeout of the members: without a heartbeat for this time, a member is removed from the streams group.";
+        "If a member sends no heartbeat for this long, it is removed from the streams group.";
     "streams.heartbeat.interval.ms" Int "5000" at_least(1), Medium Resource,
         "Heartbeat interval of the streams group's members.";
     "streams.num.standby.replicas" Int "0" at_least(0), Medium Resource,
         "Number of standby replicas of each task.";
     "streams.initial.rebalance.delay.ms" Int "3000" at_least(0), Medium Resource,
-        "Delay of the first assignment of an empty group, so that more members can join.";
+        "Time to wait for more members to join an empty streams group before its first rebalance.";
     "streams.assignment.interval.ms" Int "1000" at_least(0), Medium Resource,
-        "Minimum time between two assignments of this streams group.";
+        "Minimum time between assignment updates in this streams group.";
 }

@@ -10,11 +10,11 @@ keys! {
     "node.id" Int required at_least(0), High ReadOnly,
         "The id of this node. It must be unique among all brokers and controllers.";
     "initial.broker.registration.timeout.ms" Int "60000" any(), Medium ReadOnly,
-        "Timeout of the registration with the controllers when the broker starts.";
+        "Maximum time for a starting broker to register with the active controller.";
     "broker.heartbeat.interval.ms" Int "2000" any(), Medium ReadOnly,
         "Interval between heartbeats to the active controller. At most half the session timeout.";
     "broker.session.timeout.ms" Int "9000" any(), Medium ReadOnly,
-        "Session timeout of brokers: without a heartbeat for this time, the controller fences a broker and elects other leaders.";
+        "If a broker sends no heartbeat for this long, the controller fences it and elects new partition leaders.";
     "controller.listener.names" List required Validator::List { of: &[], empty: false, null: false }, High ReadOnly,
         "Names of the listeners that controllers serve. Brokers connect to the first.";
     "sasl.mechanism.controller.protocol" String "GSSAPI" any(), High ReadOnly,
@@ -22,7 +22,7 @@ keys! {
     "controller.performance.sample.period.ms" Long "60000" at_least(100), Medium ReadOnly internal,
         "Interval at which the controller logs the durations of its events.";
     "controller.performance.always.log.threshold.ms" Long "2000" at_least(0), Medium ReadOnly internal,
-        "An event of the controller that takes longer than this is always logged.";
+        "A controller event that takes longer than this is always logged.";
     "server.max.startup.time.ms" Long "9223372036854775807" at_least(0), Medium ReadOnly internal,
-        "Time that the server may take to start. For tests.";
+        "Maximum time for the server to start. For tests.";
 }

@@ -6,7 +6,8 @@ use crate::validator::{Validator, any, at_least};
 keys! {
     pub(crate) ROWS;
     "listeners" List "PLAINTEXT://:9092" Validator::List { of: &[], empty: false, null: false }, High PerBroker,
-        "Addresses that the node binds, as NAME://host:port, comma separated. An empty host means all addresses, port 0 any free port.";
+        "Addresses that the node binds, as NAME://host:port, comma separated. An empty host means all addresses, \
+         and port 0 means any free port.";
     "advertised.listeners" List null Validator::List { of: &[], empty: false, null: true }, High ReadOnly,
         "Addresses that clients and other nodes connect to, in the format of listeners. The default is the value of listeners.";
     "listener.security.protocol.map" String "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT" any(), Low PerBroker,
@@ -24,7 +25,8 @@ keys! {
     "max.connections.per.ip.overrides" String "" any(), Medium ClusterWide,
         "Connection limits for individual addresses, as host:limit, comma separated.";
     "max.connections" Int "2147483647" at_least(0), Medium ClusterWide,
-        "Maximum number of connections of all listeners. To limit a single listener, use the prefix listener.name.NAME.";
+        "Maximum number of connections across all listeners. To limit a single listener, use the prefix \
+         listener.name.NAME.";
     "max.connection.creation.rate" Int "2147483647" at_least(0), Medium ClusterWide,
         "Maximum number of connections that are accepted per second. To limit a single listener, use the prefix listener.name.NAME.";
     "connections.max.idle.ms" Long "600000" any(), Medium ReadOnly,

@@ -18,17 +18,17 @@ keys! {
     "log.roll.ms" Long null any(), High ClusterWide,
         "Age at which a segment is rolled even if it is not full. The default is the value of log.roll.hours. Topics override it with segment.ms.";
     "log.roll.hours" Int "168" at_least(1), High ReadOnly,
-        "As log.roll.ms, in hours; log.roll.ms wins.";
+        "Like log.roll.ms, in hours. Used if log.roll.ms is not set.";
     "log.roll.jitter.ms" Long null any(), High ClusterWide,
         "Maximum random reduction of the age at which a segment is rolled. The default is the value of log.roll.jitter.hours.";
     "log.roll.jitter.hours" Int "0" at_least(0), High ReadOnly,
-        "As log.roll.jitter.ms, in hours; log.roll.jitter.ms wins.";
+        "Like log.roll.jitter.ms, in hours. Used if log.roll.jitter.ms is not set.";
     "log.retention.ms" Long null any(), High ClusterWide,
         "Age at which a segment is deleted; -1 is unlimited. If it is not set, log.retention.minutes or log.retention.hours applies. Topics override it with retention.ms.";
     "log.retention.minutes" Int null any(), High ReadOnly,
-        "As log.retention.ms, in minutes; log.retention.ms wins.";
+        "Like log.retention.ms, in minutes. Used if log.retention.ms is not set.";
     "log.retention.hours" Int "168" any(), High ReadOnly,
-        "As log.retention.ms, in hours; log.retention.ms and log.retention.minutes win.";
+        "Like log.retention.ms, in hours. Used if neither log.retention.ms nor log.retention.minutes is set.";
     "log.retention.bytes" Long "-1" any(), High ClusterWide,
         "Size of a partition above which its oldest segments are deleted; -1 is unlimited. Topics override it with retention.bytes.";
     "log.retention.check.interval.ms" Long "300000" at_least(1), Medium ReadOnly,
@@ -54,11 +54,11 @@ keys! {
     "log.preallocate" Boolean "false" any(), Medium ClusterWide,
         "Preallocates the file of a new segment. Topics override it with preallocate.";
     "num.recovery.threads.per.data.dir" Int "2" at_least(1), High ClusterWide,
-        "Threads of each log directory that load logs at startup and flush them at shutdown.";
+        "Threads per log directory for loading logs at startup and flushing them at shutdown.";
     "auto.create.topics.enable" Boolean "true" any(), High ReadOnly,
         "Creates missing topics when a client requests their metadata and permits the creation.";
     "min.insync.replicas" Int "1" at_least(1), High ClusterWide,
-        "Minimum number of in-sync replicas, including the leader, for produce requests with acks=all. Topics override it.";
+        "Minimum number of in-sync replicas, including the leader, to produce with acks=all. Topics can override it.";
     "log.message.timestamp.type" String "CreateTime" Validator::OneOf(&["CreateTime", "LogAppendTime"]), Medium ClusterWide,
         "Timestamp of records: that of the producer (CreateTime) or of the broker (LogAppendTime). Topics override it with message.timestamp.type.";
     "log.message.timestamp.before.max.ms" Long "9223372036854775807" at_least(0), Medium ClusterWide,

@@ -26,13 +26,13 @@ keys! {
     "sasl.oauthbearer.assertion.claim.jti.include" Boolean "false" any(), Medium ReadOnly,
         "Adds a unique id (jti) to each assertion.";
     "sasl.oauthbearer.assertion.claim.nbf.seconds" Int "60" between(0.0, 3600.0), Low ReadOnly,
-        "Time before its creation from which an assertion is valid, to allow for clock skew.";
+        "Seconds by which an assertion's not-before (nbf) claim is backdated, to allow for clock skew.";
     "sasl.oauthbearer.assertion.claim.sub" String null any(), Medium ReadOnly,
         "Subject (sub) claim of assertions.";
     "sasl.oauthbearer.assertion.file" String null any(), Medium ReadOnly,
         "File with a pre-generated assertion, read again when it changes.";
     "sasl.oauthbearer.assertion.private.key.file" String null any(), Medium ReadOnly,
-        "File with the key that signs assertions, as PEM.";
+        "PEM file with the private key that signs assertions.";
     "sasl.oauthbearer.assertion.private.key.passphrase" Password null any(), Medium ReadOnly,
         "Password of the key that signs assertions.";
     "sasl.oauthbearer.assertion.template.file" String null any(), Medium ReadOnly,
@@ -42,9 +42,9 @@ keys! {
     "sasl.oauthbearer.sub.claim.name" String "sub" any(), Low ReadOnly,
         "Name of the claim that holds a token's subject, which becomes the principal.";
     "sasl.oauthbearer.token.endpoint.url" String null any(), Medium ReadOnly,
-        "URL of the provider's token endpoint, or of a file.";
+        "URL of the provider's token endpoint, or of a local file that contains a token.";
     "sasl.oauthbearer.jwks.endpoint.url" String null any(), Medium ReadOnly,
-        "URL of the provider's keys (JWKS) that verify the signatures of tokens, or of a file.";
+        "URL of the provider's keys (JWKS) that verify the signatures of tokens. It may point to a local file.";
     "sasl.oauthbearer.jwks.endpoint.refresh.ms" Long "3600000" any(), Low ReadOnly,
         "Interval at which the keys that verify tokens are fetched again.";
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms" Long "100" any(), Low ReadOnly,

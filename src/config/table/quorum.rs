@@ -10,9 +10,10 @@ keys! {
     "controller.quorum.bootstrap.servers" List "" Validator::BootstrapServers, High ReadOnly,
         "Addresses of controllers through which a node finds the quorum, as host:port, comma separated. Required if controller.quorum.voters is empty.";
     "controller.quorum.election.timeout.ms" Int "1000" at_least(0), High ReadOnly,
-        "Timeout of an election, after which a candidate starts another one.";
+        "Maximum time that a candidate waits for votes before it starts a new election.";
     "controller.quorum.fetch.timeout.ms" Int "2000" at_least(0), High ReadOnly,
-        "Time without a successful fetch from the leader after which a voter becomes a candidate. A leader resigns after this time without fetches from a majority.";
+        "Maximum time without a successful fetch from the leader after which a voter becomes a candidate. A leader \
+         that does not hear from a majority resigns, usually within 1.5 times this timeout.";
     "controller.quorum.election.backoff.max.ms" Int "1000" at_least(0), High ReadOnly,
         "Maximum random backoff after a lost election.";
     "controller.quorum.append.linger.ms" Int "25" at_least(0), Medium ReadOnly,

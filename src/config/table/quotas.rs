@@ -1,4 +1,4 @@
-//! The sample windows of quotas, and replication throttles (KIP-73).
+//! Configuration keys for quota measurement windows and for replication throttles (KIP-73).
 
 use crate::key::keys;
 use crate::validator::{any, at_least};
@@ -12,7 +12,7 @@ keys! {
     "alter.log.dirs.replication.quota.window.num" Int "11" at_least(1), Low ReadOnly,
         "Number of samples for the throttle of moves between log directories.";
     "controller.quota.window.num" Int "11" at_least(1), Low ReadOnly,
-        "Number of samples for quotas of controller mutations.";
+        "Number of samples for controller mutation quotas.";
     "quota.window.size.seconds" Int "1" at_least(1), Low ReadOnly,
         "Duration of a sample for client quotas, in seconds.";
     "replication.quota.window.size.seconds" Int "1" at_least(1), Low ReadOnly,
@@ -20,9 +20,9 @@ keys! {
     "alter.log.dirs.replication.quota.window.size.seconds" Int "1" at_least(1), Low ReadOnly,
         "Duration of a sample for the throttle of moves between log directories, in seconds.";
     "controller.quota.window.size.seconds" Int "1" at_least(1), Low ReadOnly,
-        "Duration of a sample for quotas of controller mutations, in seconds.";
+        "Duration of a sample for controller mutation quotas, in seconds.";
     "client.quota.callback.class" Class null any(), Low ReadOnly,
-        "Java class that determines client quotas instead of the configured ones.";
+        "Java class that computes client quotas, overriding the configured quotas.";
 }
 
 keys! {

@@ -24,7 +24,7 @@ keys! {
     "remote.log.metadata.custom.metadata.max.bytes" Int "128" at_least(0), Low ReadOnly,
         "Maximum size of the custom metadata that a storage plug-in may attach to a segment. If it is exceeded, the remote copy is deleted.";
     "remote.log.index.file.cache.total.size.bytes" Long "1073741824" at_least(1), Low ClusterWide,
-        "Disk space for indexes of remote segments that are kept locally for readers.";
+        "Disk space for the local cache of remote segment indexes.";
     "remote.log.index.file.cache.ttl.ms" Long "900000" at_least(-1), Low ReadOnly internal,
         "Time after which an unused index of a remote segment is removed from the local cache; -1 is unlimited.";
     "remote.log.manager.thread.pool.size" Int "2" at_least(1), Medium ReadOnly,
@@ -66,5 +66,5 @@ keys! {
     "remote.fetch.max.wait.ms" Int "500" at_least(1), Medium ClusterWide,
         "Maximum time that a fetch waits for remote data.";
     "remote.list.offsets.request.timeout.ms" Long "30000" at_least(1), Medium ClusterWide,
-        "Timeout of a search for offsets in remote segments.";
+        "Timeout of a ListOffsets request that reads remote segments.";
 }

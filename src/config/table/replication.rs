@@ -16,7 +16,7 @@ keys! {
     "replica.socket.receive.buffer.bytes" Int "65536" any(), High ReadOnly,
         "Receive buffer of connections to leaders. Unless this is set explicitly, the operating system sizes it.";
     "replica.fetch.max.bytes" Int "1048576" at_least(0), Medium ReadOnly,
-        "Maximum bytes of each partition in a follower's fetch. The first batch is returned even if it is larger.";
+        "Maximum bytes per partition in a follower's fetch. The first batch is returned even if it is larger.";
     "replica.fetch.wait.max.ms" Int "500" any(), High ReadOnly,
         "Maximum time that a follower's fetch waits for new records. Must not exceed replica.lag.time.max.ms.";
     "replica.fetch.backoff.ms" Int "1000" at_least(0), Medium ReadOnly,
@@ -48,7 +48,7 @@ keys! {
     "inter.broker.listener.name" String null any(), Medium ReadOnly,
         "Listener that brokers use between themselves. If it is not set, the value of security.inter.broker.protocol is used as the name.";
     "replica.selector.class" String null any(), Medium ReadOnly,
-        "Java class that selects the replica from which a consumer fetches. The default is the leader.";
+        "Selects the replica that consumers read from (the leader if unset). Supports only RackAwareReplicaSelector.";
     "follower.fetch.last.tiered.offset.enable" Boolean "false" any(), Medium ClusterWide,
         "Lets an empty follower start after the segments in remote storage, instead of copying them.";
 }

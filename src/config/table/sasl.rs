@@ -10,11 +10,11 @@ keys! {
     "sasl.enabled.mechanisms" List "GSSAPI" list(), Medium PerBroker,
         "SASL mechanisms that clients may use.";
     "sasl.server.callback.handler.class" Class null any(), Medium ReadOnly,
-        "Java class that verifies credentials. Set with the prefix of a listener and a mechanism.";
+        "Java class that verifies credentials. Set with the prefix listener.name.LISTENER.MECHANISM.";
     "sasl.kerberos.principal.to.local.rules" List "DEFAULT" list(), Medium PerBroker,
         "Rules that map Kerberos principals to short names. The first matching one applies.";
     "sasl.jaas.config" Password null any(), Medium PerBroker,
-        "Login modules and their options for SASL, in JAAS notation. Set with the prefix of a listener and a mechanism.";
+        "Login modules and their options, in JAAS notation. Set with the prefix listener.name.LISTENER.MECHANISM.";
     "sasl.client.callback.handler.class" Class null any(), Medium ReadOnly,
         "Java class that provides credentials for connections to other nodes.";
     "sasl.login.class" Class null any(), Medium ReadOnly,
@@ -38,11 +38,11 @@ keys! {
     "sasl.login.refresh.min.period.seconds" Short "60" any(), Medium PerBroker,
         "Minimum time between two refreshes of a credential.";
     "sasl.login.refresh.buffer.seconds" Short "300" any(), Medium PerBroker,
-        "Minimum remaining validity of a credential when it is refreshed.";
+        "A credential is refreshed at least this long before it expires.";
     "sasl.login.connect.timeout.ms" Int null any(), Low ReadOnly,
-        "Timeout of connections to an OAuth provider.";
+        "Timeout for connecting to an OAuth provider.";
     "sasl.login.read.timeout.ms" Int null any(), Low ReadOnly,
-        "Timeout of an OAuth provider's response.";
+        "Timeout for reading an OAuth provider's response.";
     "sasl.login.retry.backoff.max.ms" Long "10000" any(), Low ReadOnly,
         "Maximum delay between attempts to log in with an OAuth provider.";
     "sasl.login.retry.backoff.ms" Long "100" any(), Low ReadOnly,

@@ -1,4 +1,4 @@
-//! Principals and TLS.
+//! Configs for SASL sessions, principals and TLS.
 
 use crate::key::keys;
 use crate::validator::{Validator, any, list};
@@ -12,15 +12,15 @@ keys! {
     "security.providers" String null any(), Low ReadOnly,
         "Java classes that provide security algorithms. Kept for compatibility.";
     "principal.builder.class" Class "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder" any(), Medium PerBroker,
-        "Java class that builds the principal of a connection.";
+        "Java class that builds the principal of a connection. Only the default is supported.";
     "ssl.client.auth" String "none" Validator::OneOf(&["required", "requested", "none"]), Medium PerBroker,
         "Client certificates: required, requested (optional), or none.";
     "ssl.principal.mapping.rules" String "DEFAULT" any(), Low ReadOnly,
         "Rules that map the distinguished name of a client certificate to a principal. The first matching one applies; DEFAULT is the whole name.";
     "ssl.allow.dn.changes" Boolean "false" any(), Low ReadOnly,
-        "Permits a key store that is replaced at runtime to have a different distinguished name.";
+        "Permits the certificate's distinguished name to change when the key store is replaced at runtime.";
     "ssl.allow.san.changes" Boolean "false" any(), Low ReadOnly,
-        "Permits a key store that is replaced at runtime to have different subject alternative names.";
+        "Permits the certificate to drop subject alternative names when the key store is replaced at runtime.";
     "ssl.protocol" String "TLSv1.3" any(), Medium PerBroker,
         "Newest TLS version to use.";
     "ssl.provider" String null any(), Medium PerBroker,
@@ -56,7 +56,7 @@ keys! {
     "ssl.secure.random.implementation" String null any(), Low PerBroker,
         "Java's source of random numbers for TLS. Kept for compatibility.";
     "ssl.cipher.suites" List "" list(), Medium PerBroker,
-        "Cipher suites that are accepted; empty for all that are safe.";
+        "Cipher suites that are accepted. If empty, all safe ones are accepted.";
     "ssl.engine.factory.class" Class null any(), Low PerBroker,
-        "Java class that creates TLS engines.";
+        "Java class that creates TLS engines. Has no effect.";
 }

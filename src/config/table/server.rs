@@ -22,7 +22,7 @@ keys! {
     "socket.connection.setup.timeout.max.ms" Long "30000" any(), Medium ReadOnly,
         "Maximum timeout for connecting to another node. The timeout doubles with each failure, up to this value.";
     "config.providers" List "" list(), Low ClusterWide,
-        "Names of providers that values may be read from at start, such as secrets in files. Each has settings under config.providers.NAME.";
+        "Config providers, which supply values such as secrets. Each has settings under config.providers.NAME.";
     "authorizer.class.name" String "" Validator::NonNull, Low ReadOnly,
         "Java class of the authorizer. If it is empty, all operations are permitted.";
     "early.start.listeners" List null Validator::List { of: &[], empty: true, null: true }, High ReadOnly,

@@ -8,9 +8,9 @@ keys! {
     "group.share.delivery.count.limit" Int "5" between(2.0, 10.0), Medium ReadOnly,
         "Maximum number of deliveries of a record to a share group.";
     "group.share.max.delivery.count.limit" Int "10" between(5.0, 25.0), Medium ReadOnly,
-        "Maximum delivery count limit that can be set for a share group.";
+        "Maximum value of the group config share.delivery.count.limit.";
     "group.share.min.delivery.count.limit" Int "2" between(2.0, 5.0), Medium ReadOnly,
-        "Minimum delivery count limit that can be set for a share group.";
+        "Minimum value of the group config share.delivery.count.limit.";
     "group.share.record.lock.duration.ms" Int "30000" between(1000.0, 3600000.0), Medium ReadOnly,
         "Duration of a share group's lock on a delivered record. Afterwards the record can be delivered to another member.";
     "group.share.min.record.lock.duration.ms" Int "15000" between(1000.0, 30000.0), Medium ReadOnly,
@@ -18,11 +18,11 @@ keys! {
     "group.share.max.record.lock.duration.ms" Int "60000" between(30000.0, 3600000.0), Medium ReadOnly,
         "Maximum lock duration that can be set for a share group.";
     "group.share.partition.max.record.locks" Int "2000" between(100.0, 10000.0), Medium ReadOnly,
-        "Maximum number of locked records of a partition in a share group.";
+        "Maximum number of records that a share group can lock per partition.";
     "group.share.max.partition.max.record.locks" Int "4000" between(2000.0, 10000.0), Medium ReadOnly,
-        "Maximum record lock limit per partition that can be set for a share group.";
+        "Maximum value of the group config share.partition.max.record.locks.";
     "group.share.min.partition.max.record.locks" Int "100" between(100.0, 2000.0), Medium ReadOnly,
-        "Minimum record lock limit per partition that can be set for a share group.";
+        "Minimum value of the group config share.partition.max.record.locks.";
     "share.fetch.purgatory.purge.interval.requests" Int "1000" any(), Medium ReadOnly,
         "Number of completed share fetches after which the purgatory is purged. Kept for compatibility.";
     "group.share.max.share.sessions" Int "2000" at_least(1), Medium ReadOnly,

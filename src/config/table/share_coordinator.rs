@@ -22,7 +22,8 @@ keys! {
     "share.coordinator.state.topic.compression.codec" Int "0" any(), High ReadOnly,
         "Codec of the share group state topic by number: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.";
     "share.coordinator.append.linger.ms" Int "-1" at_least(-1), Medium ReadOnly,
-        "Time for which the share coordinator collects writes into one batch; -1 collects while an earlier batch is being committed.";
+        "Time for which the share coordinator collects writes into one batch. With -1, writes are collected \
+         only while an earlier batch is being committed.";
     "share.coordinator.write.timeout.ms" Int "5000" at_least(1), High ReadOnly,
         "Maximum time to wait for a write of share group state to reach all in-sync replicas.";
     "share.coordinator.state.topic.prune.interval.ms" Int "300000" at_least(1), Low ReadOnly internal,

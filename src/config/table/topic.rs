@@ -10,7 +10,7 @@ keys! {
     "segment.ms" Long "604800000" at_least(1), Medium Resource,
         "Age at which a segment is rolled even if it is not full, so that retention and compaction can reach it.";
     "segment.jitter.ms" Long "0" at_least(0), Medium Resource,
-        "Maximum random reduction of segment.ms, so that segments are not rolled at the same time.";
+        "Maximum random time subtracted from segment.ms, so that segments are not rolled at the same time.";
     "segment.index.bytes" Int "10485760" at_least(4), Medium Resource,
         "Maximum size of an offset index. A segment is rolled when its index is full.";
     "flush.messages" Long "9223372036854775807" at_least(1), Medium Resource,
@@ -18,9 +18,9 @@ keys! {
     "flush.ms" Long "9223372036854775807" at_least(0), Medium Resource,
         "Maximum time before a record is flushed to disk. Prefer replication for durability.";
     "retention.bytes" Long "-1" any(), Medium Resource,
-        "Size of a partition above which its oldest segments are deleted; -1 sets no bound.";
+        "Size of a partition above which its oldest segments are deleted; -1 means no limit.";
     "retention.ms" Long "604800000" at_least(-1), Medium Resource,
-        "Age at which a segment is deleted; -1 is never.";
+        "Age at which a segment is deleted; -1 means never.";
     "max.message.bytes" Int "1048588" at_least(0), Medium Resource,
         "Largest record batch that is accepted, in bytes, after compression.";
     "index.interval.bytes" Int "4096" at_least(0), Medium Resource,
@@ -38,7 +38,7 @@ keys! {
     "cleanup.policy" List "delete" Validator::List { of: &["compact", "delete"], empty: true, null: false }, Medium Resource,
         "Treatment of old segments: delete, compact, or both; an empty list retains them.";
     "unclean.leader.election.enable" Boolean "false" any(), Medium Resource,
-        "Permits the election of a replica of this topic that is not in sync if no other is available. Acknowledged records may be lost.";
+        "Permits electing an out-of-sync replica as leader as a last resort. Acknowledged records may be lost.";
     "min.insync.replicas" Int "1" at_least(1), Medium Resource,
         "Minimum number of in-sync replicas, including the leader, for produce requests with acks=all.";
     "compression.type" String "producer" Validator::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Medium Resource,
@@ -58,15 +58,15 @@ keys! {
     "message.timestamp.after.max.ms" Long "3600000" at_least(0), Medium Resource,
         "Maximum time by which a record's timestamp may be later than the broker's clock. No effect with LogAppendTime.";
     "leader.replication.throttled.replicas" List "" Validator::ThrottledReplicas, Medium Resource,
-        "Replicas that are throttled on the leader side, as partition:broker, comma separated; * is all.";
+        "Replicas that are throttled on the leader side, as partition:broker, comma separated; * means all.";
     "follower.replication.throttled.replicas" List "" Validator::ThrottledReplicas, Medium Resource,
-        "Replicas that are throttled on the follower side, as partition:broker, comma separated; * is all.";
+        "Replicas that are throttled on the follower side, as partition:broker, comma separated; * means all.";
     "remote.storage.enable" Boolean "false" any(), Medium Resource,
         "Copies sealed segments of this topic to remote storage.";
     "local.retention.ms" Long "-2" at_least(-2), Medium Resource,
-        "Local retention time of segments that were copied to remote storage; -2 is the value of retention.ms.";
+        "Local retention time of segments that were copied to remote storage; -2 uses retention.ms.";
     "local.retention.bytes" Long "-2" at_least(-2), Medium Resource,
-        "Local retention size of a partition whose segments were copied to remote storage; -2 is the value of retention.bytes.";
+        "Local retention size of a partition whose segments were copied to remote storage; -2 uses retention.bytes.";
     "remote.log.copy.disable" Boolean "false" any(), Medium Resource,
         "Stops copying segments to remote storage. Those that were copied can still be read.";
     "remote.log.delete.on.disable" Boolean "false" any(), Medium Resource,

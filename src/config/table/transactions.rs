@@ -16,7 +16,7 @@ keys! {
     "transaction.state.log.segment.bytes" Int "104857600" at_least(1), High ReadOnly,
         "Segment size of the transactions topic; small segments are compacted and loaded sooner.";
     "transaction.partition.verification.enable" Boolean "true" any(), Low ClusterWide,
-        "Verifies with the transaction coordinator that a partition belongs to the transaction before its first record is accepted.";
+        "Verifies with the coordinator that a partition is in a transaction before that transaction writes to it.";
     "producer.id.expiration.ms" Int "86400000" at_least(1), Low ClusterWide,
         "Time after which the state of an inactive idempotent producer is removed from a partition. It is retained while a transaction is open.";
     "producer.id.expiration.check.interval.ms" Int "600000" at_least(1), Low ReadOnly internal,

@@ -6,7 +6,7 @@ use crate::validator::at_least;
 keys! {
     pub(crate) ROWS;
     "add.partitions.to.txn.retry.backoff.max.ms" Int "100" at_least(0), High ReadOnly,
-        "Maximum time for which a leader retries the verification of a transaction before it responds to the producer.";
+        "How long a leader retries adding a partition to a transaction while the previous transaction is completing.";
     "add.partitions.to.txn.retry.backoff.ms" Int "20" at_least(1), High ReadOnly,
-        "Delay between attempts to verify a transaction.";
+        "Maximum delay between attempts to add a partition to a transaction.";
 }

@@ -10,7 +10,7 @@ fn settings(variables: &[(&str, &str)], mounted: &str) -> Result<Settings, confi
     )
 }
 
-/// Returns the settings as `key=value`, sorted by key.
+/// Returns the settings as `key=value`, sorted by key. `mounted` is the content of the mounted `server.properties`.
 fn lines(variables: &[(&str, &str)], mounted: &str) -> Vec<String> {
     settings(variables, mounted).unwrap().iter().map(|(key, value)| format!("{key}={value}")).collect()
 }
@@ -58,7 +58,7 @@ fn listeners_are_derived_from_advertised_ones() {
 /// With images older than Kafka 4, Testcontainers runs ZooKeeper in the broker's container and sets these variables.
 #[test]
 fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
-    let of = |zookeeper| {
+    let settings_with = |zookeeper| {
         settings(
             &[
                 ("KAFKA_LISTENERS", "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092"),
@@ -71,13 +71,18 @@ fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
             "",
         )
     };
-    let found = of("localhost:2181").unwrap();
+    let found = settings_with("localhost:2181").unwrap();
     assert_eq!(found["controller.quorum.voters"], "7@127.0.0.1:9094");
     let config = NodeConfig::from_settings(found).unwrap();
     assert!(config.is_broker && config.is_controller);
     // A ZooKeeper on another host must be rejected. Several brokers may share it, and each would become a separate
     // single-node cluster.
-    assert!(of("zookeeper:2181").unwrap_err().to_string().contains("ZooKeeper at zookeeper:2181 is not supported"));
+    assert!(
+        settings_with("zookeeper:2181")
+            .unwrap_err()
+            .to_string()
+            .contains("ZooKeeper at zookeeper:2181 is not supported")
+    );
 }
 
 #[test]

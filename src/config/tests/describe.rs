@@ -75,26 +75,26 @@ fn the_dynamic_defaults_of_all_brokers_are_described() {
 
 #[test]
 fn a_topic_is_described() {
-    let own = settings(&[("retention.ms", "1000"), ("cleanup.policy", "compact,delete")]);
-    check(Resource::Topic(&own), include_str!("../fixtures/describe-topic.tsv"));
+    let overrides = settings(&[("retention.ms", "1000"), ("cleanup.policy", "compact,delete")]);
+    check(Resource::Topic(&overrides), include_str!("../fixtures/describe-topic.tsv"));
 }
 
 #[test]
 fn a_group_is_described() {
-    let own = settings(&[("consumer.session.timeout.ms", "50000")]);
-    check(Resource::Group(&own), include_str!("../fixtures/describe-group.tsv"));
+    let overrides = settings(&[("consumer.session.timeout.ms", "50000")]);
+    check(Resource::Group(&overrides), include_str!("../fixtures/describe-group.tsv"));
 }
 
 #[test]
 fn a_client_metrics_subscription_is_described() {
-    let own = settings(&[("interval.ms", "1000")]);
-    check(Resource::ClientMetrics(&own), include_str!("../fixtures/describe-client-metrics.tsv"));
+    let overrides = settings(&[("interval.ms", "1000")]);
+    check(Resource::ClientMetrics(&overrides), include_str!("../fixtures/describe-client-metrics.tsv"));
 }
 
 #[test]
 fn configs_of_a_new_topic_are_sorted_by_name() {
-    let own = settings(&[("segment.bytes", "2000000")]);
-    let all = describe_new_topic(&node(), &own);
+    let overrides = settings(&[("segment.bytes", "2000000")]);
+    let all = describe_new_topic(&node(), &overrides);
     assert!(all.is_sorted_by_key(|d| d.name.clone()) && all.len() == 33);
     let shown: Vec<String> = all.iter().filter(|d| !d.is_default()).map(line).collect();
     expect![[r#"
@@ -112,7 +112,7 @@ fn attempt(node: &NodeConfig, kind: &str, name: &str, changes: &str) -> Result<(
     for part in changes.split(',') {
         match part.split_once('=') {
             Some((key, value)) => drop(new.insert(key.to_owned(), value.to_owned())),
-            // The comma was inside a value, so append this part to the value.
+            // The comma was inside a value, so append this part to it. Such fixture lines set only one key.
             None => new.values_mut().for_each(|value| *value = format!("{value},{part}")),
         }
     }
@@ -151,17 +151,17 @@ fn invalid_changes_are_rejected_with_kafkas_messages() {
 }
 
 #[test]
-fn invalid_stored_values_are_described_as_written() {
+fn describe_returns_invalid_stored_values_unchanged() {
     // This segment size is below the minimum, but Apache Kafka 3 accepted it, so a topic may still have it.
-    let own = settings(&[("segment.bytes", "1000"), ("consumer.session.timeout.ms", "0"), ("interval.ms", "x")]);
+    let overrides = settings(&[("segment.bytes", "1000"), ("consumer.session.timeout.ms", "0"), ("interval.ms", "x")]);
     for (resource, name) in [
-        (Resource::Topic(&own), "segment.bytes"),
-        (Resource::Group(&own), "consumer.session.timeout.ms"),
-        (Resource::ClientMetrics(&own), "interval.ms"),
+        (Resource::Topic(&overrides), "segment.bytes"),
+        (Resource::Group(&overrides), "consumer.session.timeout.ms"),
+        (Resource::ClientMetrics(&overrides), "interval.ms"),
     ] {
         let all = describe(&node(), resource).expect("describe should succeed");
         let described = all.iter().find(|d| d.name == name).expect("the key should be listed");
-        assert_eq!(described.value.as_ref(), own.get(name));
+        assert_eq!(described.value.as_ref(), overrides.get(name));
         assert!(!described.is_default());
     }
 }

@@ -11,8 +11,8 @@ fn pairs(text: &str) -> Settings {
 fn node(text: &str) -> Result<NodeConfig, config::ConfigError> {
     let mut settings = preset::single_node();
     settings.extend(pairs(text));
-    for gone in text.split_whitespace().filter_map(|p| p.strip_prefix('-')) {
-        settings.remove(gone);
+    for removed in text.split_whitespace().filter_map(|p| p.strip_prefix('-')) {
+        settings.remove(removed);
     }
     NodeConfig::from_settings(settings)
 }
@@ -37,9 +37,9 @@ fn a_single_node_needs_no_configuration_file() {
 #[test]
 fn configurations_are_accepted_and_rejected_as_in_apache_kafka() {
     for line in include_str!("../fixtures/rules.tsv").lines() {
-        let (changes, kafkas) = line.split_once('\t').expect("each fixture line should contain a tab");
+        let (changes, expected) = line.split_once('\t').expect("each fixture line should contain a tab");
         let ours = node(changes).map(|_| "accepted".to_owned()).unwrap_or_else(|e| e.plain());
-        assert_eq!(ours, kafkas, "{changes}");
+        assert_eq!(ours, expected, "{changes}");
     }
 }
 
@@ -88,11 +88,11 @@ fn overrides_win_over_the_file() {
 
 #[test]
 fn assignors_are_given_by_name_or_class() {
-    let of = |assignors: &str| node(&format!("group.consumer.assignors={assignors}"));
-    assert!(of("range,org.apache.kafka.coordinator.group.assignor.UniformAssignor").is_ok());
+    let node_with = |assignors: &str| node(&format!("group.consumer.assignors={assignors}"));
+    assert!(node_with("range,org.apache.kafka.coordinator.group.assignor.UniformAssignor").is_ok());
     for unknown in ["odd", "uniform,com.example.Own", "org.apache.kafka.coordinator.group.assignor.SimpleAssignor"] {
         assert!(
-            of(unknown).is_err_and(|error| error.to_string().contains("only the assignors uniform and range")),
+            node_with(unknown).is_err_and(|error| error.to_string().contains("only the assignors uniform and range")),
             "{unknown}"
         );
     }
@@ -131,7 +131,7 @@ fn a_dynamic_config_that_breaks_a_rule_does_not_affect_the_others() {
 }
 
 #[test]
-fn policies_and_custom_principal_builders_are_rejected() {
+fn policy_classes_and_custom_principal_builders_are_rejected() {
     for key in [
         "create.topic.policy.class.name",
         "alter.config.policy.class.name",

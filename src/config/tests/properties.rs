@@ -13,15 +13,15 @@ fn unquote(text: &str) -> String {
 #[test]
 fn files_are_parsed_as_in_java() {
     for line in include_str!("../fixtures/properties.tsv").lines() {
-        let (file, expected) = line.rsplit_once("\t[").unwrap_or((line, ""));
-        let read: String = parse_properties(&unquote(file))
+        let (input, expected) = line.rsplit_once("\t[").unwrap_or((line, ""));
+        let parsed: String = parse_properties(&unquote(input))
             .into_iter()
             .flatten()
             .collect::<std::collections::BTreeMap<_, _>>()
             .iter()
             .map(|(k, v)| format!("[{k}][{v}]"))
             .collect();
-        assert_eq!(read, unquote(&format!("[{expected}")), "{file}");
+        assert_eq!(parsed, unquote(&format!("[{expected}")), "{input}");
     }
 }
 

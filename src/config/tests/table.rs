@@ -15,8 +15,8 @@ fn row(scope: &str, key: &Key) -> String {
         Update::Resource => "resource",
     };
     let internal = if key.internal { "internal" } else { "-" };
-    let check = key.validator.to_string();
-    [scope, key.name, key.kind.name(), default, key.importance.name(), update, internal, &check].join("\t")
+    let validator = key.validator.to_string();
+    [scope, key.name, key.kind.name(), default, key.importance.name(), update, internal, &validator].join("\t")
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn every_key_is_documented() {
 
 #[test]
 fn parsing_a_value_never_panics() {
-    let odd = [
+    let malformed = [
         "",
         " ",
         ",",
@@ -77,7 +77,7 @@ fn parsing_a_value_never_panics() {
     ];
     let numbers = ["9223372036854775808", "-9223372036854775808", "1e999", "NaN", "1ef", "+-1"];
     for key in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics].into_iter().flat_map(keys) {
-        for text in odd.iter().chain(&numbers) {
+        for text in malformed.iter().chain(&numbers) {
             let shown = key.parse(text).map(|v| v.to_string()).unwrap_or_else(|e| e.to_string());
             assert!(shown.len() < 300, "{}: {shown}", key.name);
         }

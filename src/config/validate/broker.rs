@@ -94,7 +94,7 @@ fn check_reconfiguration(old: &NodeConfig, new: &NodeConfig) -> Result<(), Strin
 /// Requires the new size of a thread pool to be between half and double its current size. The log cleaner has its own
 /// error messages.
 fn check_thread_pool(name: &str, old: i64, new: i64) -> Result<(), String> {
-    let [none, few, many] = match name {
+    let [below_one, below_half, above_double] = match name {
         "log.cleaner.threads" => [
             "Log cleaner threads should be at least 1".to_owned(),
             format!("Log cleaner threads cannot be reduced to less than half the current value {old}"),
@@ -111,9 +111,9 @@ fn check_thread_pool(name: &str, old: i64, new: i64) -> Result<(), String> {
     };
     match new {
         _ if new == old => Ok(()),
-        ..1 => Err(none),
-        _ if new < old / 2 => Err(few),
-        _ if new > old * 2 => Err(many),
+        ..1 => Err(below_one),
+        _ if new < old / 2 => Err(below_half),
+        _ if new > old * 2 => Err(above_double),
         _ => Ok(()),
     }
 }

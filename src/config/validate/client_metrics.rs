@@ -17,17 +17,17 @@ pub fn validate_client_metrics(name: &str, value: &str) -> Result<(), AlterConfi
 ///
 /// # Errors
 /// As [`validate_client_metrics`].
-pub fn validate_client_metrics_configs(new: &Settings) -> Result<(), AlterConfigError> {
-    check_names(Scope::ClientMetrics, new, "Unknown client metrics configuration: ")
+pub fn validate_client_metrics_configs(configs: &Settings) -> Result<(), AlterConfigError> {
+    check_names(Scope::ClientMetrics, configs, "Unknown client metrics configuration: ")
         .map_err(AlterConfigError::request)?;
-    let r = Resolved::new(Scope::ClientMetrics, new.clone()).map_err(AlterConfigError::config)?;
-    let interval = r.long("interval.ms").unwrap_or_default();
-    if new.contains_key("interval.ms") && !(100..=3_600_000).contains(&interval) {
+    let resolved = Resolved::new(Scope::ClientMetrics, configs.clone()).map_err(AlterConfigError::config)?;
+    let interval = resolved.long("interval.ms").unwrap_or_default();
+    if configs.contains_key("interval.ms") && !(100..=3_600_000).contains(&interval) {
         return Err(AlterConfigError::request(format!(
             "Invalid value {interval} for interval.ms, interval must be between 100 and 3600000 (1 hour)"
         )));
     }
-    for pattern in r.list("match") {
+    for pattern in resolved.list("match") {
         let mut parts = pattern.split('=');
         let valid = match (parts.next(), parts.next(), parts.next()) {
             (Some(name), Some(value), None) => MATCHED.contains(&name.trim()) && balanced(value.trim()),
@@ -40,6 +40,7 @@ pub fn validate_client_metrics_configs(new: &Settings) -> Result<(), AlterConfig
     Ok(())
 }
 
+/// The client attributes that a `match` pattern can refer to.
 static MATCHED: &[&str] = &[
     "client_instance_id",
     "client_id",
@@ -49,8 +50,8 @@ static MATCHED: &[&str] = &[
     "client_source_port",
 ];
 
-/// Returns whether a regular expression has balanced brackets. This is only a rough syntax check: the pattern is not
-/// compiled.
+/// Roughly checks the syntax of a regular expression without compiling it. Returns false if it is empty, has unbalanced
+/// brackets, starts with `*`, `+` or `?`, or ends with a lone backslash.
 fn balanced(pattern: &str) -> bool {
     let mut open = Vec::new();
     let mut chars = pattern.chars();

@@ -5,7 +5,7 @@ use crate::describe::resolve_group;
 use crate::layers::Settings;
 use crate::{AlterConfigError, NodeConfig, Scope, key};
 
-/// Validates a single group config: name, type and validator.
+/// Validates a single group config: the name must be known, and the value must be valid for it.
 ///
 /// # Errors
 /// `INVALID_CONFIG`.

@@ -5,7 +5,7 @@ use crate::layers::Settings;
 use crate::topic::{TopicConfig, resolve_topic};
 use crate::{AlterConfigError, ConfigError, NodeConfig, Scope, key};
 
-/// Validates a single topic config: name, type and validator.
+/// Validates a single topic config: the name must be known, and the value must be valid for it.
 ///
 /// # Errors
 /// `INVALID_CONFIG`.
@@ -54,18 +54,18 @@ fn remote_topic(node: &NodeConfig, topic: &TopicConfig) -> Result<(), ConfigErro
         );
     }
     for unit in ["bytes", "ms"] {
-        let (whole, local) = match unit {
+        let (total, local) = match unit {
             "bytes" => (topic.retention_bytes, topic.local_retention_bytes),
             _ => (topic.retention_ms, topic.local_retention_ms),
         };
-        let (key, below) = (format!("local.retention.{unit}"), format!("retention.{unit}"));
-        check_local_retention(&key, local, &below, whole)?;
+        let (local_key, total_key) = (format!("local.retention.{unit}"), format!("retention.{unit}"));
+        check_local_retention(&local_key, local, &total_key, total)?;
     }
-    for (unit, whole, local) in [
+    for (unit, total, local) in [
         ("bytes", topic.retention_bytes, topic.local_retention_bytes),
         ("ms", topic.retention_ms, topic.local_retention_ms),
     ] {
-        if topic.remote_log_copy_disable && local != -2 && local != whole {
+        if topic.remote_log_copy_disable && local != -2 && local != total {
             return rule(&format!(
                 "When `remote.log.copy.disable` is set to true, the `local.retention.{unit}` and `retention.{unit}` must be set to the identical value because there will be no more logs copied to the remote storage."
             ));

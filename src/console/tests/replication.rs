@@ -43,8 +43,9 @@ async fn users_see_changes_only_for_topics_that_they_may_describe() {
     let root = Credentials { user: "root".to_owned(), password: "secret".to_owned() };
     let mut cluster = console.connect(Some(&root)).await.ok().unwrap();
     write(&mut cluster, "orders", &[("1", "first")]).await;
-    let of_root = Request { credentials: Some(root), ..request("/changes", &[], None) };
-    assert!(get(&console, of_root).await.1.contains("orders-0"));
+    let root_request = Request { credentials: Some(root), ..request("/changes", &[], None) };
+    assert!(get(&console, root_request).await.1.contains("orders-0"));
+    // Request the page as alice, who has no ACLs.
     let (status, page) = get(&console, request("/changes", &[], Some("secret"))).await;
     assert!(status == StatusCode::OK && page.contains("Broker 1 was unfenced"), "{page}");
     assert!(!page.contains("orders") && !page.contains("Created"), "{page}");

@@ -32,8 +32,8 @@ pub(super) fn unknown_type(kind: ResourceType) -> ApiError {
 }
 
 pub(super) fn repeated<'a>(resources: impl Iterator<Item = &'a ConfigResource>) -> BTreeSet<&'a ConfigResource> {
-    let mut once = BTreeSet::new();
-    resources.filter(|resource| !once.insert(*resource)).collect()
+    let mut seen = BTreeSet::new();
+    resources.filter(|resource| !seen.insert(*resource)).collect()
 }
 
 pub(super) fn once(duplicates: &BTreeSet<&ConfigResource>, resource: &ConfigResource) -> Result<(), ApiError> {

@@ -1,4 +1,4 @@
-//! Changes to client quotas, and the client identity for the controller mutation quota.
+//! The AlterClientQuotas request, and the client identity for the controller mutation quota.
 
 use std::collections::BTreeSet;
 

@@ -53,9 +53,9 @@ pub struct ElectLeaders {
 /// The kind of an election (`ElectionType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionKind {
-    /// Elects the preferred replica, which is the first one, if it is in sync (0 on the wire).
+    /// Elects the preferred replica (the first in the replica list) if it is in sync. Election type 0.
     Preferred,
-    /// Elects any live replica if the partition has no leader and no live replica is in sync (1 on the wire).
+    /// Elects any live replica if the partition has no leader and no live replica is in sync. Election type 1.
     Unclean,
 }
 

@@ -18,8 +18,8 @@ fn acl(name: &str, operation: AclOperation) -> Acl {
     }
 }
 
-fn create(script: &mut Script, title: &str, first: u8, acls: Vec<Acl>) {
-    send(script, title, Event::CreateAcls((first..).map(id).zip(acls).collect()));
+fn create(script: &mut Script, title: &str, first_id: u8, acls: Vec<Acl>) {
+    send(script, title, Event::CreateAcls((first_id..).map(id).zip(acls).collect()));
 }
 
 fn delete(script: &mut Script, name: Option<&str>, operation: AclOperation) {

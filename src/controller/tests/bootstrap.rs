@@ -44,11 +44,11 @@ fn a_restarted_broker_gets_a_new_epoch() {
     let mut script = cluster(1);
     go_silent(&mut script, 1);
     script.text();
-    let again = RegisterBroker { incarnation: id(9), ..registration(1) };
-    let alive = RegisterBroker { log_dirs: vec![id(7)], ..again.clone() };
-    send(&mut script, "same broker id from another machine", Event::RegisterBroker(alive));
-    send(&mut script, "new incarnation", Event::RegisterBroker(again.clone()));
-    send(&mut script, "same incarnation again", Event::RegisterBroker(again));
+    let restarted = RegisterBroker { incarnation: id(9), ..registration(1) };
+    let other_machine = RegisterBroker { log_dirs: vec![id(7)], ..restarted.clone() };
+    send(&mut script, "same broker id from another machine", Event::RegisterBroker(other_machine));
+    send(&mut script, "new incarnation", Event::RegisterBroker(restarted.clone()));
+    send(&mut script, "same incarnation again", Event::RegisterBroker(restarted));
     let stale = BrokerHeartbeat { epoch: 9.into(), ..heartbeat(&script, 1) };
     send(&mut script, "heartbeat of the old incarnation", Event::BrokerHeartbeat(stale));
     expect![[r#"
@@ -69,18 +69,18 @@ fn a_restarted_broker_gets_a_new_epoch() {
 fn invalid_registrations_are_rejected() {
     let mut script = cluster(1);
     let good = registration(2);
-    let mut old = good.clone();
-    old.features.truncate(1);
-    let mut unversioned = good.clone();
-    unversioned.features.remove(0);
+    let mut missing_features = good.clone();
+    missing_features.features.truncate(1);
+    let mut no_metadata_version = good.clone();
+    no_metadata_version.features.remove(0);
     let cases = [
         RegisterBroker { cluster_id: model::ClusterId("other".into()), ..good.clone() },
         RegisterBroker { log_dirs: vec![], ..good.clone() },
         RegisterBroker { log_dirs: vec![model::Uuid::LOST_DIR], ..good.clone() },
         RegisterBroker { log_dirs: vec![id(7), id(7)], ..good.clone() },
         RegisterBroker { log_dirs: vec![id(101)], ..good.clone() },
-        old,
-        unversioned,
+        missing_features,
+        no_metadata_version,
     ];
     for case in cases {
         send(&mut script, "register", Event::RegisterBroker(case));

@@ -1,4 +1,4 @@
-//! Leaders and ISRs when brokers are fenced, restarted, shut down or unregistered.
+//! Leaders and ISRs when brokers are fenced, restarted, shut down or unregistered. Also tests per-broker configs.
 
 use expect_test::expect;
 use model::NodeId;
@@ -9,11 +9,11 @@ use crate::*;
 #[test]
 fn leaders_move_when_a_broker_is_fenced() {
     let mut script = cluster(3);
-    let min_isr = NewTopic {
+    let new_topic = NewTopic {
         configs: vec![("min.insync.replicas".into(), Some("2".into()))],
         ..assigned("t", 1, &[(0, &[1, 2, 3]), (1, &[2, 3, 1])])
     };
-    send(&mut script, "create", create(vec![min_isr]));
+    send(&mut script, "create", create(vec![new_topic]));
     script.text();
     fence(&mut script, 1);
     fence(&mut script, 2);
@@ -74,7 +74,7 @@ fn a_partition_with_one_replica_has_no_leader_until_its_broker_returns() {
 }
 
 #[test]
-fn after_a_clean_restart_a_replica_is_still_eligible() {
+fn a_replica_stays_in_the_elr_after_a_clean_restart() {
     let mut script = cluster(1);
     send(&mut script, "create", create(vec![topic("t", 1, 1, 1)]));
     let previous_epoch = heartbeat(&script, 1).epoch;
@@ -105,7 +105,7 @@ fn after_a_clean_restart_a_replica_is_still_eligible() {
 }
 
 #[test]
-fn a_controlled_shutdown_waits_until_active_brokers_have_applied_the_new_leaders() {
+fn a_controlled_shutdown_waits_until_active_brokers_have_applied_the_leader_changes() {
     let mut script = cluster(2);
     send(&mut script, "create", create(vec![assigned("t", 1, &[(0, &[1, 2])])]));
     script.text();
@@ -193,7 +193,7 @@ fn dynamic_configs_can_be_set_on_a_broker_that_is_not_a_controller() {
 }
 
 #[test]
-fn the_configs_of_a_broker_are_not_checked_against_those_of_the_controller() {
+fn a_broker_can_cordon_a_log_dir_that_the_controller_does_not_have() {
     let mut script = cluster(2);
     send(&mut script, "cordon", alter(4, "2", &[("cordoned.log.dirs", 0, Some("/of-broker-2"))]));
     let text = script.text();

@@ -65,6 +65,7 @@ fn invalid_quotas_are_rejected() {
     ] {
         alter(&mut script, "alter", &[(entity, quotas)]);
     }
+    // As in Kafka, a duplicate entity gets an error, but its first alteration still takes effect.
     alter(&mut script, "duplicate entity", &[(alice, &rate), (alice, &rate)]);
     expect![[r#"
         > alter

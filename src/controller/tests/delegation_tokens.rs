@@ -86,7 +86,7 @@ fn expired_tokens_are_removed() {
         max_lifetime_ms: 1_000,
     };
     send(&mut script, "create", Event::CreateDelegationToken(request));
-    script.text();
+    script.text(); // Discard the transcript so far.
     pass_seconds(&mut script, 7, &[1]);
     expect![[r#"
         tick

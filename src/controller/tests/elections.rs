@@ -192,7 +192,7 @@ fn after_an_unclean_restart_a_replica_is_not_eligible() {
     send(&mut script, "restart 2", Event::RegisterBroker(clean));
     send_heartbeat(&mut script, 2);
     let text = written_records(&mut script);
-    let partitions = text.lines().filter(|it| !it.contains("RegisterBroker") && !it.contains("cordoned"));
+    let lines = text.lines().filter(|it| !it.contains("RegisterBroker") && !it.contains("cordoned"));
     expect![[r#"
         restart 3
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, eligible_leader_replicas: [2] }
@@ -204,11 +204,11 @@ fn after_an_unclean_restart_a_replica_is_not_eligible() {
         restart 2
         heartbeat 2
         + BrokerRegistrationChangeRecord { broker_id: 2, broker_epoch: 35, fenced: -1 }
-        + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2, eligible_leader_replicas: [], last_known_elr: [] }"#]].assert_eq(&partitions.collect::<Vec<_>>().join("\n"));
+        + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2, eligible_leader_replicas: [], last_known_elr: [] }"#]].assert_eq(&lines.collect::<Vec<_>>().join("\n"));
 }
 
 #[test]
-fn without_eligible_leader_replicas_the_last_replica_stays_in_the_isr() {
+fn with_elr_disabled_the_last_replica_stays_in_the_isr() {
     let mut script = cluster(2);
     let off = metadata::records::FeatureLevelRecord {
         name: "eligible.leader.replicas.version".into(),

@@ -18,6 +18,7 @@ fn without_leader() -> Script {
     script
 }
 
+/// Returns the newly written records of all types except `BrokerRegistrationChangeRecord`.
 fn partition_changes(script: &mut Script) -> String {
     let text = written_records(script);
     let lines = text.lines().filter(|line| !line.contains("BrokerRegistrationChange"));
@@ -43,13 +44,13 @@ fn a_partition_without_a_leader_keeps_its_elr_when_the_topics_min_isr_changes() 
 #[test]
 fn a_partition_without_a_leader_keeps_its_elr_when_the_cluster_wide_min_isr_changes() {
     let mut script = without_leader();
-    send(&mut script, "same value", alter(4, "", &[(MIN_ISR, 0, Some("1"))]));
-    send(&mut script, "other value", alter(4, "", &[(MIN_ISR, 0, Some("3"))]));
+    send(&mut script, "keep the default at 1", alter(4, "", &[(MIN_ISR, 0, Some("1"))]));
+    send(&mut script, "raise the default to 3", alter(4, "", &[(MIN_ISR, 0, Some("3"))]));
     send_heartbeat(&mut script, 2);
     expect![[r#"
-        same value
+        keep the default at 1
         + ConfigRecord { resource_type: 4, name: "min.insync.replicas", value: "1" }
-        other value
+        raise the default to 3
         + ConfigRecord { resource_type: 4, name: "min.insync.replicas", value: "3" }
         heartbeat 2
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [2], leader: 2, eligible_leader_replicas: [3], last_known_elr: [] }
@@ -59,7 +60,7 @@ fn a_partition_without_a_leader_keeps_its_elr_when_the_cluster_wide_min_isr_chan
 #[test]
 fn electing_a_leader_clears_the_elr_if_min_isr_is_1() {
     let mut script = without_leader();
-    send(&mut script, "min isr", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
+    send(&mut script, "lower to 1", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
     script.text();
     // Let broker 2 lead, then fence it. It may have committed records alone, so broker 3 must not be elected.
     send_heartbeat(&mut script, 2);
@@ -103,16 +104,16 @@ fn partitions_with_a_leader_lose_their_elr_while_leaderless_ones_keep_it() {
     fence(&mut script, 2);
     fence(&mut script, 3);
     script.text();
-    send(&mut script, "min isr", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
+    send(&mut script, "lower to 1", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
     expect![[r#"
-        min isr
+        lower to 1
         + ConfigRecord { resource_type: 2, resource_name: "t", name: "min.insync.replicas", value: "1" }
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, eligible_leader_replicas: [], last_known_elr: [] }
     "#]].assert_eq(&partition_changes(&mut script));
 }
 
 #[test]
-fn a_new_cluster_default_clears_the_elr_of_affected_topics_only() {
+fn lowering_the_cluster_wide_min_isr_clears_the_elr_only_where_there_is_a_leader() {
     let mut script = cluster(3);
     send(&mut script, "default", alter(4, "", &[(MIN_ISR, 0, Some("2"))]));
     let topics: [(&str, u8, &[i32]); 3] = [("keeps", 1, &[2, 3]), ("loses", 2, &[1, 2]), ("has-none", 3, &[1])];
@@ -143,16 +144,16 @@ fn disabling_the_feature_clears_the_elr_of_partitions_with_a_leader() {
     };
     script.text();
     send(&mut script, "disable", feature(0, UpgradeType::SafeDowngrade));
-    send(&mut script, "min isr", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
-    send(&mut script, "min isr", alter(2, "t", &[(MIN_ISR, 0, Some("2"))]));
+    send(&mut script, "lower to 1", alter(2, "t", &[(MIN_ISR, 0, Some("1"))]));
+    send(&mut script, "raise to 2", alter(2, "t", &[(MIN_ISR, 0, Some("2"))]));
     send(&mut script, "enable", feature(1, UpgradeType::Upgrade));
     expect![[r#"
         disable
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, eligible_leader_replicas: [], last_known_elr: [] }
         + FeatureLevelRecord { name: "eligible.leader.replicas.version" }
-        min isr
+        lower to 1
         + ConfigRecord { resource_type: 2, resource_name: "t", name: "min.insync.replicas", value: "1" }
-        min isr
+        raise to 2
         + ConfigRecord { resource_type: 2, resource_name: "t", name: "min.insync.replicas", value: "2" }
         enable
         + FeatureLevelRecord { name: "eligible.leader.replicas.version", feature_level: 1 }

@@ -1,4 +1,4 @@
-//! Error codes and messages, each compared with the response of Apache Kafka 4.3.1 to the same request.
+//! Error codes and messages. The expected values are the responses of Apache Kafka 4.3.1 to the same requests.
 
 use expect_test::expect;
 use metadata::{ConfigResource, ResourceType};
@@ -212,15 +212,15 @@ fn errors_of_alter_configs() {
     ] {
         lines.extend(responses(&mut script, event));
     }
-    let mut whole = |kind, name: &str, configs: &[(&str, Option<&str>)]| {
+    let mut legacy_alter = |kind, name: &str, configs: &[(&str, Option<&str>)]| {
         let configs: Vec<_> = configs.iter().map(|(key, value)| ((*key).to_owned(), value.map(Into::into))).collect();
         let resources = vec![(ConfigResource::new(ResourceType(kind), name), configs)];
         lines.extend(responses(&mut script, Event::AlterConfigs(AlterConfigs { resources, validate_only: false })));
     };
-    whole(2, "t1", &[("segment.ms", None)]);
-    whole(2, "nosuch", &[("segment.ms", Some("1"))]);
-    whole(2, "t1", &[]);
-    whole(99, "t1", &[]);
+    legacy_alter(2, "t1", &[("segment.ms", None)]);
+    legacy_alter(2, "nosuch", &[("segment.ms", Some("1"))]);
+    legacy_alter(2, "t1", &[]);
+    legacy_alter(99, "t1", &[]);
     expect![[r#"
         2 nosuch -> UNKNOWN_TOPIC_OR_PARTITION | The topic 'nosuch' does not exist.
         2 t1 -> INVALID_CONFIG | Unknown topic config name: nope

@@ -31,7 +31,7 @@ fn eligible_leader_replicas_can_be_enabled_and_disabled() {
     let elr = "eligible.leader.replicas.version";
     update(&mut script, &[(elr, 1, UpgradeType::Upgrade)]);
     fence(&mut script, 2);
-    update(&mut script, &[(elr, 0, UpgradeType::Upgrade)]);
+    update(&mut script, &[(elr, 0, UpgradeType::Upgrade)]); // Rejected, so it is not in the output below.
     update(&mut script, &[(elr, 0, UpgradeType::SafeDowngrade)]);
     send_heartbeat(&mut script, 2);
     let wanted = new_isr(&script, &[1, 2]);

@@ -18,9 +18,9 @@ fn an_isr_shrinks_and_grows() {
         let wanted = new_isr(&script, isr);
         alter_isr(&mut script, broker, wanted);
     }
-    let mut stale = new_isr(&script, &[1]);
-    stale.isr = vec![(NodeId(1), BrokerEpoch(-1)), (NodeId(2), BrokerEpoch(1))];
-    alter_isr(&mut script, 1, stale);
+    let mut stale_broker_epoch = new_isr(&script, &[1]);
+    stale_broker_epoch.isr = vec![(NodeId(1), BrokerEpoch(-1)), (NodeId(2), BrokerEpoch(1))];
+    alter_isr(&mut script, 1, stale_broker_epoch);
     expect![[r#"
         > alter
         + PartitionChangeRecord { partition_id: 0, topic_id: AQEBAQEBAQEBAQEBAQEBAQ, isr: [1] }
@@ -118,7 +118,7 @@ fn invalid_isrs_are_rejected() {
     }
     let request = AlterPartition { broker: NodeId(1), epoch: BrokerEpoch(1), partitions: vec![good] };
     send(&mut script, "alter", Event::AlterPartition(request));
-    let results: Vec<_> = script.text().lines().filter_map(|it| Some(it.split_once("Err(")?.1.to_owned())).collect();
+    let errors: Vec<_> = script.text().lines().filter_map(|it| Some(it.split_once("Err(")?.1.to_owned())).collect();
     expect![[r#"
         UNKNOWN_TOPIC_ID) }])) }
         UNKNOWN_TOPIC_ID) }])) }
@@ -131,7 +131,7 @@ fn invalid_isrs_are_rejected() {
         INVALID_REQUEST) }])) }
         INELIGIBLE_REPLICA) }])) }
         STALE_BROKER_EPOCH "Expected broker epoch 9, but got broker epoch 1")) }"#]]
-    .assert_eq(&results.join("\n"));
+    .assert_eq(&errors.join("\n"));
 }
 
 #[test]
@@ -154,8 +154,8 @@ fn a_broker_in_controlled_shutdown_cannot_rejoin_the_isr() {
 fn a_directory_failure_affects_only_the_replicas_in_that_directory() {
     let mut script = cluster(2);
     go_silent(&mut script, 1);
-    let two = RegisterBroker { incarnation: id(9), log_dirs: vec![id(101), id(111)], ..registration(1) };
-    send(&mut script, "", Event::RegisterBroker(two));
+    let with_two_dirs = RegisterBroker { incarnation: id(9), log_dirs: vec![id(101), id(111)], ..registration(1) };
+    send(&mut script, "", Event::RegisterBroker(with_two_dirs));
     send_heartbeat(&mut script, 1);
     send(&mut script, "", create(vec![assigned("t", 1, &[(0, &[1, 2]), (1, &[1, 2]), (2, &[1, 2])])]));
     let epoch = heartbeat(&script, 1).epoch;

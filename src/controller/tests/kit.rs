@@ -43,11 +43,11 @@ pub(super) fn cluster_with(brokers: i32, more: &str) -> Script {
 
 /// Returns a cluster with an older metadata version and without other features.
 pub(super) fn old_cluster(brokers: i32, metadata_version: i16) -> Script {
-    let mut first = default_features().swap_remove(0);
-    if let metadata::Record::FeatureLevel(record) = &mut first {
+    let mut version_record = default_features().swap_remove(0);
+    if let metadata::Record::FeatureLevel(record) = &mut version_record {
         record.feature_level = metadata_version;
     }
-    with_features(empty(), brokers, vec![first])
+    with_features(empty(), brokers, vec![version_record])
 }
 
 fn with_features(mut script: Script, brokers: i32, records: Vec<metadata::Record>) -> Script {
@@ -121,10 +121,10 @@ pub(super) fn fence(script: &mut Script, broker: i32) {
     send(script, &format!("fence {broker}"), Event::FenceBroker(NodeId(broker)));
 }
 
-pub(super) fn topic(name: &str, n: u8, partitions: i32, replication_factor: i16) -> NewTopic {
+pub(super) fn topic(name: &str, id_byte: u8, partitions: i32, replication_factor: i16) -> NewTopic {
     NewTopic {
         name: name.into(),
-        id: id(n),
+        id: id(id_byte),
         partitions,
         replication_factor,
         assignments: vec![],
@@ -133,10 +133,10 @@ pub(super) fn topic(name: &str, n: u8, partitions: i32, replication_factor: i16)
     }
 }
 
-pub(super) fn assigned(name: &str, n: u8, assignments: &[(i32, &[i32])]) -> NewTopic {
+pub(super) fn assigned(name: &str, id_byte: u8, assignments: &[(i32, &[i32])]) -> NewTopic {
     let assignments =
         assignments.iter().map(|(index, ids)| (*index, ids.iter().copied().map(NodeId).collect())).collect();
-    NewTopic { assignments, ..topic(name, n, -1, -1) }
+    NewTopic { assignments, ..topic(name, id_byte, -1, -1) }
 }
 
 pub(super) fn create(topics: Vec<NewTopic>) -> Event {
@@ -169,7 +169,7 @@ pub(super) fn pass_seconds(script: &mut Script, seconds: i64, alive: &[i32]) {
     }
 }
 
-/// Stops the heartbeats of a broker for 7 seconds, which is less than the session timeout.
+/// Advances the clock by 7 seconds (less than the session timeout) without any heartbeat from `broker`.
 pub(super) fn go_silent(script: &mut Script, broker: i32) {
     let brokers = &script.shard.latest().brokers;
     let others = brokers.values().filter(|it| !it.fenced && it.broker_id != NodeId(broker));
@@ -186,21 +186,21 @@ pub(super) fn written_records(script: &mut Script) -> String {
 }
 
 /// Returns an event that creates the topic `t` with these replicas and `min.insync.replicas=2`.
-pub(super) fn create_with_min_isr_2(n: u8, assignments: &[(i32, &[i32])]) -> Event {
+pub(super) fn create_with_min_isr_2(id_byte: u8, assignments: &[(i32, &[i32])]) -> Event {
     let configs = vec![("min.insync.replicas".to_owned(), Some("2".to_owned()))];
-    create(vec![NewTopic { configs, ..assigned("t", n, assignments) }])
+    create(vec![NewTopic { configs, ..assigned("t", id_byte, assignments) }])
 }
 
 /// Returns a new ISR for `t-0`, with the partition's current epochs.
 pub(super) fn new_isr(script: &Script, isr: &[i32]) -> NewIsr {
-    let now = partition(script.shard.latest(), "t", 0);
+    let current = partition(script.shard.latest(), "t", 0);
     NewIsr {
         topic_id: script.shard.latest().topic("t").unwrap().id,
         partition: PartitionIndex(0),
-        leader_epoch: now.leader_epoch,
-        partition_epoch: now.partition_epoch,
+        leader_epoch: current.leader_epoch,
+        partition_epoch: current.partition_epoch,
         isr: isr.iter().map(|id| (NodeId(*id), BrokerEpoch(-1))).collect(),
-        recovering: now.recovering,
+        recovering: current.recovering,
     }
 }
 

@@ -7,7 +7,8 @@ use model::{NodeId, PartitionIndex};
 use super::kit::*;
 use crate::*;
 
-/// Returns a cluster of brokers in these racks. A broker stays fenced if its rack is given in upper case.
+/// Returns a cluster with these brokers, given as (id, rack). An empty string means no rack. A broker stays fenced if
+/// its rack is given in upper case.
 fn racks(racks: &[(i32, &str)]) -> Script {
     let mut script = cluster(0);
     for (broker, rack) in racks {
@@ -21,10 +22,11 @@ fn racks(racks: &[(i32, &str)]) -> Script {
     script
 }
 
-fn placed(script: &mut Script, partitions: i32, replicas: i16) -> Vec<Vec<i32>> {
+/// Creates a topic, and returns the replicas of each partition.
+fn placed(script: &mut Script, partitions: i32, replication_factor: i16) -> Vec<Vec<i32>> {
     let n = script.shard.latest().topic_count() as u8 + 1;
     let name = format!("p{n}");
-    let topics = vec![topic(&name, n, partitions, replicas)];
+    let topics = vec![topic(&name, n, partitions, replication_factor)];
     send(script, "create", Event::CreateTopics(CreateTopics { topics, validate_only: false, seed: u64::from(n) }));
     let Some(topic) = script.shard.latest().topic(&name) else { panic!("{}", script.text()) };
     topic.partitions.values().map(|it| it.replicas.iter().map(|id| id.0).collect()).collect()
@@ -105,14 +107,14 @@ fn topics_cannot_be_created_without_an_active_broker() {
 fn new_partitions_are_placed_over_all_brokers() {
     let mut script = cluster(4);
     send(&mut script, "create", create(vec![topic("t", 1, 2, 3)]));
-    let more = |count, assignments: Option<&[&[i32]]>| {
+    let grow_to = |count, assignments: Option<&[&[i32]]>| {
         let assignments =
             assignments.map(|all| all.iter().map(|ids| ids.iter().copied().map(NodeId).collect()).collect());
         let topics = vec![NewPartitions { topic: "t".into(), count, assignments }];
         Event::CreatePartitions(CreatePartitions { topics, validate_only: false, seed: 5 })
     };
-    send(&mut script, "more", more(42, None));
-    send(&mut script, "more", more(44, Some(&[&[1, 2, 3], &[4, 3, 2]])));
+    send(&mut script, "more", grow_to(42, None));
+    send(&mut script, "more", grow_to(44, Some(&[&[1, 2, 3], &[4, 3, 2]])));
     let topic = script.shard.latest().topic("t").unwrap();
     let leaders =
         count(topic.partitions.iter().filter(|(index, _)| (2..42).contains(&index.0)).map(|(_, it)| it.leader.0));
@@ -120,9 +122,9 @@ fn new_partitions_are_placed_over_all_brokers() {
     assert_eq!(topic.partitions[&PartitionIndex(43)].isr, [NodeId(4), NodeId(3), NodeId(2)]);
     script.text();
     fence(&mut script, 1);
-    send(&mut script, "more", more(45, Some(&[&[1, 2, 3]])));
+    send(&mut script, "more", grow_to(45, Some(&[&[1, 2, 3]])));
     assert_eq!(partition(script.shard.latest(), "t", 44).leader, NodeId(2), "the first active replica should lead");
-    send(&mut script, "more", more(46, Some(&[&[1, 2]])));
+    send(&mut script, "more", grow_to(46, Some(&[&[1, 2]])));
     let text = script.text();
     assert!(text.contains("not consistent with previous partitions, which have 3 replica(s)."), "{text}");
 }

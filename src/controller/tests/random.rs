@@ -30,7 +30,8 @@ enum Step {
     DefaultMinIsr(i32),
     Unclean(u8, bool),
     /// The leader proposes a new ISR. The last field is a bit mask in which bit `n` selects broker `n`. Inactive
-    /// brokers are left out unless bit 0 is set.
+    /// brokers are left out unless bit 0 is set. Bit 0 also keeps a recovering leader in recovery if it is alone in
+    /// the new ISR.
     Isr(u8, i32, u8),
     Reassign(u8, i32, Vec<i32>),
     Cancel(u8, i32),
@@ -91,6 +92,7 @@ fn find(image: &Image, n: u8, index: i32) -> Option<(TopicId, &Partition)> {
     Some((topic.id, topic.partitions.get(&PartitionIndex(index))?))
 }
 
+/// Returns an AlterPartition event that proposes the ISR selected by `mask` (see `Step::Isr`).
 fn isr_of(image: &Image, (topic_id, index): (TopicId, i32), it: &Partition, mask: u8) -> Event {
     let in_isr =
         |id: &&NodeId| **id == it.leader || (mask >> id.0 & 1 == 1 && (mask & 1 == 1 || image.is_active(**id)));
@@ -176,45 +178,45 @@ fn check(before: &Image, after: &Image) {
     let mut ids = BTreeSet::new();
     for topic in after.topics() {
         assert!(ids.insert(topic.id), "topic ids should be unique");
-        for (index, now) in &topic.partitions {
-            let at = format!("{}-{index}: {now:?}", topic.name);
-            assert!(now.leader == NodeId::NONE || now.isr.contains(&now.leader), "the leader should be in sync: {at}");
+        for (index, new) in &topic.partitions {
+            let at = format!("{}-{index}: {new:?}", topic.name);
+            assert!(new.leader == NodeId::NONE || new.isr.contains(&new.leader), "the leader should be in sync: {at}");
             assert!(
-                now.isr.iter().chain(&now.elr).all(|id| now.replicas.contains(id)),
+                new.isr.iter().chain(&new.elr).all(|id| new.replicas.contains(id)),
                 "ISR and ELR members should be replicas: {at}"
             );
-            assert!(now.isr.iter().all(|id| !now.elr.contains(id)), "the ISR and the ELR should be disjoint: {at}");
-            assert!(!now.recovering || now.isr.len() <= 1, "a recovering leader should be alone in the ISR: {at}");
-            let moving = now.adding_replicas.iter().chain(&now.removing_replicas);
+            assert!(new.isr.iter().all(|id| !new.elr.contains(id)), "the ISR and the ELR should be disjoint: {at}");
+            assert!(!new.recovering || new.isr.len() <= 1, "a recovering leader should be alone in the ISR: {at}");
+            let moving = new.adding_replicas.iter().chain(&new.removing_replicas);
             assert!(
-                moving.clone().all(|id| now.replicas.contains(id)),
+                moving.clone().all(|id| new.replicas.contains(id)),
                 "brokers being added or removed should be replicas: {at}"
             );
             assert_eq!(
-                now.replicas.iter().collect::<BTreeSet<_>>().len(),
-                now.replicas.len(),
+                new.replicas.iter().collect::<BTreeSet<_>>().len(),
+                new.replicas.len(),
                 "replicas should be distinct: {at}"
             );
-            assert_eq!(now.directories.len(), now.replicas.len(), "{at}");
+            assert_eq!(new.directories.len(), new.replicas.len(), "{at}");
             let Some(old) = before.topic_by_id(topic.id).and_then(|topic| topic.partitions.get(index)) else {
                 continue;
             };
-            assert!(now.leader_epoch >= old.leader_epoch && now.partition_epoch >= old.partition_epoch, "{at}");
+            assert!(new.leader_epoch >= old.leader_epoch && new.partition_epoch >= old.partition_epoch, "{at}");
             assert!(
-                now.leader == old.leader || now.leader_epoch > old.leader_epoch,
+                new.leader == old.leader || new.leader_epoch > old.leader_epoch,
                 "a leader change should bump the leader epoch: {at}"
             );
-            assert!(now == old || now.partition_epoch > old.partition_epoch, "the partition epoch should rise: {at}");
-            let left = old.replicas.iter().any(|id| !now.replicas.contains(id));
-            assert!(!left || now.leader_epoch > old.leader_epoch, "a removal should bump the leader epoch: {at}");
+            assert!(new == old || new.partition_epoch > old.partition_epoch, "the partition epoch should rise: {at}");
+            let removed = old.replicas.iter().any(|id| !new.replicas.contains(id));
+            assert!(!removed || new.leader_epoch > old.leader_epoch, "a removal should bump the leader epoch: {at}");
         }
     }
 }
 
 fn check_snapshot(image: &Image) {
-    let mut again = Image::default();
-    image.to_records().iter().for_each(|record| again.replay(record));
-    assert_eq!(again, *image, "replaying the snapshot should restore the image");
+    let mut restored = Image::default();
+    image.to_records().iter().for_each(|record| restored.replay(record));
+    assert_eq!(restored, *image, "replaying the snapshot should restore the image");
     for record in image.to_records() {
         let bytes = record.encode(image.metadata_version().unwrap()).unwrap();
         assert_eq!(metadata::Record::decode(&bytes).unwrap(), record);
@@ -231,7 +233,7 @@ fn run(script: &mut Script, model: &mut Model, event: Event) {
         }
         _ => vec![],
     };
-    let is_isr = matches!(event, Event::AlterPartition(_));
+    let is_alter_partition = matches!(event, Event::AlterPartition(_));
     let cause = Cause {
         is_cancel: matches!(&event, Event::AlterReassignments(it) if it.topics[0].1[0].replicas.is_none()),
         is_unclean: matches!(&event, Event::ElectLeaders(it) if it.kind == ElectionKind::Unclean),
@@ -240,7 +242,7 @@ fn run(script: &mut Script, model: &mut Model, event: Event) {
     for record in step.append.iter().flat_map(|it| &it.records) {
         let before = image.clone();
         image.replay(record);
-        let relevant = is_isr || matches!(record, Record::RegisterBroker(_));
+        let relevant = is_alter_partition || matches!(record, Record::RegisterBroker(_));
         model.apply(&before, &image, record, if relevant { &up_to_date } else { &[] }, cause);
         check(&before, &image);
     }
@@ -251,8 +253,8 @@ fn run(script: &mut Script, model: &mut Model, event: Event) {
     script.shard.on_committed(script.shard.next_offset());
 }
 
-/// Lets time pass without heartbeats from `broker`, but not enough for its session to expire. The other brokers keep
-/// sending heartbeats.
+/// Lets time pass without heartbeats from `broker`: enough for a new incarnation to be allowed to register, but not
+/// enough for its session to expire. The other brokers keep sending heartbeats.
 fn go_silent(script: &mut Script, model: &mut Model, broker: i32) {
     for _ in 0..4 {
         script.now.0 += 2_000;
@@ -272,8 +274,8 @@ fn restore_all_brokers(script: &mut Script, model: &mut Model) {
     for broker in BROKERS {
         go_silent(script, model, broker);
         let previous_epoch = heartbeat(script, broker).epoch;
-        let back = RegisterBroker { incarnation: id(50 + broker as u8), previous_epoch, ..two_dirs(broker) };
-        run(script, model, Event::RegisterBroker(back));
+        let request = RegisterBroker { incarnation: id(50 + broker as u8), previous_epoch, ..two_dirs(broker) };
+        run(script, model, Event::RegisterBroker(request));
         let event = Event::BrokerHeartbeat(heartbeat(script, broker));
         run(script, model, event);
         assert!(script.shard.latest().is_active(NodeId(broker)));

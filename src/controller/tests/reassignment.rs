@@ -7,7 +7,7 @@ use super::kit::*;
 use crate::*;
 
 #[test]
-fn a_partition_moves() {
+fn a_reassignment_completes_once_the_new_replicas_are_in_sync() {
     let mut script = cluster(5);
     send(&mut script, "create", create_with_min_isr_2(1, &[(0, &[1, 2, 3])]));
     script.text();
@@ -162,24 +162,24 @@ fn invalid_reassignments_are_rejected() {
     let mut script = cluster(3);
     send(&mut script, "create", create(vec![assigned("t", 1, &[(0, &[1, 2])])]));
     script.text();
-    let one = |topic: &str, index: i32, replicas: &[i32]| {
+    let target = |topic: &str, index: i32, replicas: &[i32]| {
         let replicas = Some(replicas.iter().copied().map(NodeId).collect());
         (topic.to_owned(), vec![ReassignedPartition { partition: PartitionIndex(index), replicas }])
     };
     let topics = vec![
-        one("u", 0, &[1]),
-        one("t", 7, &[1]),
-        one("t", 0, &[]),
-        one("t", 0, &[1, 9]),
-        one("t", 0, &[1, 1]),
-        one("t", 0, &[1, 2, 3]),
-        one("t", 0, &[2]),
+        target("u", 0, &[1]),
+        target("t", 7, &[1]),
+        target("t", 0, &[]),
+        target("t", 0, &[1, 9]),
+        target("t", 0, &[1, 1]),
+        target("t", 0, &[1, 2, 3]),
+        target("t", 0, &[2]),
     ];
     let event = AlterReassignments { topics, allow_replication_factor_change: false };
     send(&mut script, "reassign", Event::AlterReassignments(event));
     let text = script.text();
     assert!(!text.contains("\n+ "));
-    let results: Vec<_> = text.split("Err(").skip(1).map(|it| it.split(')').next().unwrap()).collect();
+    let errors: Vec<_> = text.split("Err(").skip(1).map(|it| it.split(')').next().unwrap()).collect();
     expect![[r#"
         UNKNOWN_TOPIC_OR_PARTITION "Unable to find a topic named u."
         UNKNOWN_TOPIC_OR_PARTITION "Unable to find partition t:7."
@@ -187,5 +187,5 @@ fn invalid_reassignments_are_rejected() {
         INVALID_REPLICA_ASSIGNMENT "The manual partition assignment includes broker 9, but no such broker is registered."
         INVALID_REPLICA_ASSIGNMENT "The manual partition assignment includes the broker 1 more than once."
         INVALID_REPLICATION_FACTOR "The replication factor is changed from 2 to 3"
-        INVALID_REPLICATION_FACTOR "The replication factor is changed from 2 to 1""#]].assert_eq(&results.join("\n"));
+        INVALID_REPLICATION_FACTOR "The replication factor is changed from 2 to 1""#]].assert_eq(&errors.join("\n"));
 }

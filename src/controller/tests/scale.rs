@@ -9,19 +9,21 @@ use crate::*;
 fn big(topics: u32) -> Script {
     let mut script = cluster(3);
     for batch in 0..10 {
-        let each = 10_000 / topics as i32;
-        let one = |n: u32| NewTopic {
+        let partitions_per_topic = 10_000 / topics as i32;
+        let new_topic = |n: u32| NewTopic {
             id: TopicId::from(Uuid::from_bytes((u128::from(n) + 1000).to_be_bytes())),
             configs: vec![("min.insync.replicas".to_owned(), Some("2".to_owned()))],
-            ..topic(&format!("t{n}"), 0, each, 3)
+            ..topic(&format!("t{n}"), 0, partitions_per_topic, 3)
         };
         let ids = batch * topics / 10..(batch + 1) * topics / 10;
-        send(&mut script, "", create(ids.map(one).collect()));
+        send(&mut script, "", create(ids.map(new_topic).collect()));
     }
+    // Discard the transcript of the setup.
     script.text();
     script
 }
 
+/// Handles an event, commits the resulting metadata records, and returns their number.
 fn records(script: &mut Script, event: Event) -> usize {
     let step = script.shard.on_event(script.now, Request { to: Token(7), event });
     script.shard.on_committed(script.shard.next_offset());
@@ -36,8 +38,8 @@ fn a_broker_with_ten_thousand_partitions_is_fenced_and_unfenced() {
         let topics: Vec<_> = script.shard.latest().topics().cloned().collect();
         let mut partitions = topics.iter().flat_map(|topic| topic.partitions.values());
         assert!(partitions.all(|it| it.leader.0 > 1 && !it.isr.contains(&NodeId(1))));
-        let back = Event::BrokerHeartbeat(heartbeat(&script, 1));
-        assert_eq!(records(&mut script, back), 1);
+        let unfence = Event::BrokerHeartbeat(heartbeat(&script, 1));
+        assert_eq!(records(&mut script, unfence), 1);
         assert_eq!(records(&mut script, Event::Tick), 0);
     }
 }

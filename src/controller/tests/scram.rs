@@ -24,7 +24,7 @@ fn alter(script: &mut Script, deletions: &[(&str, i8)], upsertions: &[(&str, i8,
 }
 
 #[test]
-fn each_user_may_have_one_change_in_a_request() {
+fn invalid_and_duplicate_credential_changes_are_rejected_per_user() {
     let mut script = old_cluster(1, 29);
     alter(&mut script, &[("nobody", 1)], &[("alice", 1, 4_096), ("bob", 2, 4_095), ("bob", 1, 4_096), ("", 1, 4_096)]);
     alter(&mut script, &[("alice", 1)], &[("alice", 2, 8_192), ("carol", 3, 8_192), ("dave", 1, 16_385)]);

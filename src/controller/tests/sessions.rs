@@ -212,12 +212,12 @@ fn register_on_the_disk_of_2(script: &mut Script, n: u8) -> bool {
 
 #[test]
 fn brokers_need_not_wait_for_session_expiry_after_a_cluster_wide_power_failure() {
-    let at_once_and_later = |lives: bool| {
+    let at_once_and_later = |original_is_alive: bool| {
         let mut script = cluster(2);
         pass_seconds(&mut script, 1, &[1, 2]);
         script.shard.machine_mut().become_active();
         let at_once = register_on_the_disk_of_2(&mut script, 9);
-        if lives {
+        if original_is_alive {
             send_heartbeat(&mut script, 2);
         }
         script.now.0 += 600;
@@ -270,13 +270,13 @@ fn a_restart_on_the_same_disk_does_not_wait_for_the_session_to_expire() {
         let stop = BrokerHeartbeat { want_shut_down: true, ..heartbeat(script, 2) };
         send(script, "stop", Event::BrokerHeartbeat(stop));
     };
-    let replaced = |script: &mut Script| {
+    let not_serving = |script: &mut Script| {
         unreachable(script, 2, Evidence::Disconnected);
         unreachable(script, 2, Evidence::NotServing);
         assert!(script.shard.latest().is_active(NodeId(2)), "a broker that may only be slow should not be fenced");
         send_heartbeat(script, 2);
     };
-    for end in [killed, stopped, replaced] {
+    for end in [killed, stopped, not_serving] {
         let mut script = cluster(2);
         pass_seconds(&mut script, 1, &[1, 2]);
         end(&mut script);

@@ -61,17 +61,17 @@ fn the_configuration_of_a_new_topic_is_returned() {
     let [Effect::Reply { body: Reply::CreateTopics(Ok(topics)), .. }] = &step.effects[..] else { panic!() };
     let created = topics[0].result.as_ref().unwrap();
     let configs = created.configs.as_ref().unwrap();
-    let set: Vec<_> =
+    let non_default: Vec<_> =
         configs.iter().filter(|it| it.source != 5).map(|it| (&*it.name, it.value.as_deref(), it.source)).collect();
     assert_eq!(configs.len(), 33);
     assert_eq!(
-        set,
+        non_default,
         [("min.insync.replicas", Some("1"), 3), ("retention.ms", Some("3600000"), 3), ("segment.ms", Some("77"), 1)]
     );
 }
 
 #[test]
-fn configs_are_changed() {
+fn config_changes_write_config_records() {
     let mut script = cluster(1);
     send(&mut script, "", create(vec![topic("t1", 1, 1, 1)]));
     script.text();
@@ -186,7 +186,7 @@ fn altering_the_configs_of_too_many_topics_is_a_policy_violation() {
 }
 
 #[test]
-fn a_config_from_an_older_kafka_does_not_prevent_changes() {
+fn an_obsolete_topic_config_does_not_block_changes_to_other_configs() {
     let mut script = cluster(1);
     send(&mut script, "", create(vec![topic("t", 1, 1, 1)]));
     let record = metadata::records::ConfigRecord {

@@ -35,8 +35,8 @@ pub(super) fn partition(
     }
 }
 
-/// Validates the manual assignment of one partition. `replication_factor` is that of the topic's other partitions, if
-/// any.
+/// Validates the manual assignment of one partition. If the topic has other partitions, the number of replicas must
+/// equal their `replication_factor`.
 pub(crate) fn check_manual(
     image: &Image,
     replicas: &[NodeId],

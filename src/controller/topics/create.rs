@@ -18,21 +18,21 @@ impl Controller {
     pub(crate) fn create_topics(&mut self, image: &Image, request: CreateTopics) -> Decision {
         let names = request.topics.iter().map(|topic| topic.name.as_str());
         let duplicates = repeated(names);
-        let (wanted, others): (Vec<&NewTopic>, Vec<&NewTopic>) = request
+        let (candidates, disallowed): (Vec<&NewTopic>, Vec<&NewTopic>) = request
             .topics
             .iter()
             .partition(|topic| !duplicates.contains(topic.name.as_str()) && topic.name != CLUSTER_METADATA);
-        if self.too_many(&wanted) {
+        if self.too_many(&candidates) {
             let error = policy("Excessively large number of partitions per request.");
             return Decision::reply(Reply::CreateTopics(Err(error)));
         }
-        let colliding = colliding(image, &wanted);
+        let colliding = colliding(image, &candidates);
         let mut random = Random::new(request.seed);
         let mut records = Vec::new();
         let mut results = Vec::new();
-        for topic in wanted {
-            let result = self.create_topic(image, topic, &colliding, &mut random).map(|(created, more)| {
-                records.extend(more);
+        for topic in candidates {
+            let result = self.create_topic(image, topic, &colliding, &mut random).map(|(created, topic_records)| {
+                records.extend(topic_records);
                 created
             });
             results.push(CreateTopicResult { name: topic.name.clone(), result });
@@ -41,7 +41,7 @@ impl Controller {
             let error = batch_too_large();
             return Decision::reply(Reply::CreateTopics(Err(error)));
         }
-        results.extend(rejected(&duplicates, &others));
+        results.extend(rejected(&duplicates, &disallowed));
         if request.validate_only {
             records.clear();
         }
@@ -52,7 +52,7 @@ impl Controller {
         let partitions = |topic: &&NewTopic| match topic {
             topic if !topic.assignments.is_empty() => topic.assignments.len() as i64,
             topic if topic.partitions == -1 => i64::from(self.config.node.topics.num_partitions),
-            // Count a topic with an invalid partition count as one partition: rejecting it also takes time.
+            // Count an invalid partition count as 1, so that the limit also caps the number of invalid topics.
             topic => i64::from(topic.partitions.max(1)),
         };
         topics.iter().map(partitions).sum::<i64>() > MAX_PARTITIONS
@@ -153,12 +153,12 @@ impl Controller {
 }
 
 fn assigned(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionRecord>, ApiError> {
-    let request = |message: &str| Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    let reject = |message: &str| Err(ApiError::new(ErrorCode::InvalidRequest, message));
     if topic.replication_factor != -1 {
-        return request("A manual partition assignment was specified, but replication factor was not set to -1.");
+        return reject("A manual partition assignment was specified, but replication factor was not set to -1.");
     }
     if topic.partitions != -1 {
-        return request("A manual partition assignment was specified, but numPartitions was not set to -1.");
+        return reject("A manual partition assignment was specified, but numPartitions was not set to -1.");
     }
     let mut partitions = BTreeMap::new();
     let mut factor = None;
@@ -210,15 +210,15 @@ fn check_name(image: &Image, name: &str, colliding: &BTreeMap<String, TopicName>
 
 /// Returns the names that occur more than once.
 pub(super) fn repeated<'a>(names: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
-    let mut once = BTreeSet::new();
-    names.filter(|name| !once.insert(*name)).collect()
+    let mut seen = BTreeSet::new();
+    names.filter(|name| !seen.insert(*name)).collect()
 }
 
-fn rejected(duplicates: &BTreeSet<&str>, others: &[&NewTopic]) -> Vec<CreateTopicResult> {
+fn rejected(duplicates: &BTreeSet<&str>, disallowed: &[&NewTopic]) -> Vec<CreateTopicResult> {
     let repeated =
         duplicates.iter().map(|name| CreateTopicResult { name: (*name).to_owned(), result: Err(duplicate()) });
     let internal =
-        others.iter().filter(|topic| !duplicates.contains(topic.name.as_str())).map(|topic| CreateTopicResult {
+        disallowed.iter().filter(|topic| !duplicates.contains(topic.name.as_str())).map(|topic| CreateTopicResult {
             name: topic.name.clone(),
             result: Err(ApiError::new(
                 ErrorCode::InvalidRequest,

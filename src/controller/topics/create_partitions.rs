@@ -36,18 +36,18 @@ fn new_partitions(
     quota: &mut PartitionQuota,
 ) -> Result<Vec<PartitionRecord>, ApiError> {
     let topic = image.topic(&request.topic).ok_or_else(|| ApiError::code(ErrorCode::UnknownTopicOrPartition))?;
-    let (now, wanted) = (topic.partitions.size(), i64::from(request.count));
+    let (current, wanted) = (topic.partitions.size(), i64::from(request.count));
     let reject = |message| Err(ApiError::new(ErrorCode::InvalidPartitions, message));
-    if wanted == now as i64 {
-        return reject(format!("Topic already has {now} partition(s)."));
+    if wanted == current as i64 {
+        return reject(format!("Topic already has {current} partition(s)."));
     }
-    if wanted < now as i64 {
+    if wanted < current as i64 {
         return reject(format!(
-            "The topic {} currently has {now} partition(s); {wanted} would not be an increase.",
+            "The topic {} currently has {current} partition(s); {wanted} would not be an increase.",
             request.topic
         ));
     }
-    let additional = (wanted - now as i64) as usize;
+    let additional = (wanted - current as i64) as usize;
     if let Some(given) = request.assignments.as_ref().filter(|given| given.len() != additional) {
         return Err(assignment::invalid(format!(
             "Attempted to add {additional} additional partition(s), but only {} assignment(s) were specified.",
@@ -62,22 +62,22 @@ fn new_partitions(
     let factor = topic.partitions.values().next().map_or(1, |partition| partition.replicas.len());
     let replicas = match &request.assignments {
         Some(given) => {
-            for (at, replicas) in given.iter().enumerate() {
+            for (index, replicas) in given.iter().enumerate() {
                 assignment::check_manual(image, replicas, Some(factor))?;
                 if assignment::active_replicas(image, replicas).is_empty() {
-                    return Err(assignment::all_fenced(now + at));
+                    return Err(assignment::all_fenced(current + index));
                 }
             }
             given.clone()
         }
         None => place(image, additional, i16::try_from(factor).unwrap_or(i16::MAX), random)?,
     };
-    let partition = |(at, replicas): (usize, Vec<_>)| {
+    let partition = |(index, replicas): (usize, Vec<_>)| {
         let isr = assignment::active_replicas(image, &replicas);
         if isr.is_empty() {
             return Err(assignment::none_active(factor as i16));
         }
-        Ok(assignment::partition(image, topic.id, now + at, replicas, isr))
+        Ok(assignment::partition(image, topic.id, current + index, replicas, isr))
     };
     replicas.into_iter().enumerate().map(partition).collect()
 }

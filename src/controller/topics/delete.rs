@@ -18,18 +18,18 @@ impl Controller {
             return Decision::reply(Reply::DeleteTopics(Err(error)));
         }
         let names = request.topics.iter().filter(|it| it.id.is_zero()).filter_map(|it| it.name.as_deref());
-        let names_twice = repeated(names);
-        let ids_twice = repeated_ids(&request.topics);
-        let both_ways = named_and_by_id(image, &request.topics);
+        let duplicate_names = repeated(names);
+        let duplicate_ids = repeated_ids(&request.topics);
+        let ids_also_named = named_and_by_id(image, &request.topics);
         let (mut reported, mut deleted) = (BTreeSet::new(), BTreeSet::new());
         let mut results = Vec::new();
         for topic in &request.topics {
-            if topic.name.is_none() && both_ways.contains(&topic.id) {
-                continue; // Skip the id: the topic is also requested by name, and that entry gets the result.
+            if topic.name.is_none() && ids_also_named.contains(&topic.id) {
+                continue; // Skip the id: the topic is also requested by name, and that entry gets the error.
             }
             let duplicated = match &topic.name {
-                Some(name) => topic.id.is_zero() && names_twice.contains(name.as_str()),
-                None => ids_twice.contains(&topic.id),
+                Some(name) => topic.id.is_zero() && duplicate_names.contains(name.as_str()),
+                None => duplicate_ids.contains(&topic.id),
             };
             if duplicated && !reported.insert(topic) {
                 continue; // Report a duplicated topic only once.
@@ -39,7 +39,9 @@ impl Controller {
                 false => find(image, topic),
             };
             let outcome = match outcome.result {
-                Ok(()) if both_ways.contains(&outcome.id) => DeleteTopicResult { result: Err(named_too()), ..outcome },
+                Ok(()) if ids_also_named.contains(&outcome.id) => {
+                    DeleteTopicResult { result: Err(named_too()), ..outcome }
+                }
                 _ => outcome,
             };
             let outcome = match outcome.result {
@@ -64,9 +66,9 @@ impl Controller {
 }
 
 fn find(image: &Image, topic: &TopicRef) -> DeleteTopicResult {
-    let request = |message: &str| Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    let invalid_request = |message: &str| Err(ApiError::new(ErrorCode::InvalidRequest, message));
     match (&topic.name, topic.id) {
-        (None, id) if id.is_zero() => outcome(topic, request("Neither topic name nor id were specified.")),
+        (None, id) if id.is_zero() => outcome(topic, invalid_request("Neither topic name nor id were specified.")),
         (Some(name), id) if id.is_zero() => match image.topic(name) {
             Some(found) => DeleteTopicResult { name: Some(name.clone()), id: found.id, result: Ok(()) },
             None => outcome(topic, Err(topic.unknown_error())),
@@ -75,7 +77,7 @@ fn find(image: &Image, topic: &TopicRef) -> DeleteTopicResult {
             Some(found) => DeleteTopicResult { name: Some(found.name.to_string()), id, result: Ok(()) },
             None => outcome(topic, Err(topic.unknown_error())),
         },
-        (Some(_), _) => outcome(topic, request("You may not specify both topic name and topic id.")),
+        (Some(_), _) => outcome(topic, invalid_request("You may not specify both topic name and topic id.")),
     }
 }
 
@@ -84,9 +86,9 @@ fn outcome(topic: &TopicRef, result: Result<(), ApiError>) -> DeleteTopicResult 
 }
 
 fn repeated_ids(topics: &[TopicRef]) -> BTreeSet<TopicId> {
-    let mut once = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let ids = topics.iter().filter(|it| it.name.is_none() && !it.id.is_zero()).map(|it| it.id);
-    ids.filter(|id| !once.insert(*id)).collect()
+    ids.filter(|id| !seen.insert(*id)).collect()
 }
 
 /// Returns the topics that a request specifies both by name and by id (`ControllerApis.deleteTopics`).

@@ -1,4 +1,4 @@
-//! The APIs on the controller's listeners and their versions (`ApiKeys` with the listener `controller`).
+//! The APIs and versions that controller listeners serve (`ApiKeys` with the listener `controller`).
 
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,

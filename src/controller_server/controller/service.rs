@@ -33,14 +33,14 @@ impl net::Service for ControllerService {
             return outcome;
         }
         let peer = connection.peer.peer;
-        if let (Some(quorum), Some((number, message))) = (&self.0.quorum, voter_rpc::decode_request(&bytes)) {
+        if let (Some(quorum), Some((correlation_id, message))) = (&self.0.quorum, voter_rpc::decode_request(&bytes)) {
             if !self.0.is_voter_session(connection.session()) {
                 return net::RequestOutcome::Close;
             }
             // Await the response here, so that Raft messages are processed in the order in which the voter sent them.
             return match quorum.serve(&message).await {
                 Ok(response) => {
-                    let frame = voter_rpc::encode_response(number, &response);
+                    let frame = voter_rpc::encode_response(correlation_id, &response);
                     net::RequestOutcome::Ready(net::Response::Chunks(vec![net::Chunk::Bytes(frame)]))
                 }
                 Err(error) => {

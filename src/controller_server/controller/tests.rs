@@ -73,7 +73,7 @@ fn fetch(from: Offset, last_epoch: i32) -> FetchRequest {
     FetchRequest::default().with_max_bytes(1 << 20).with_topics(vec![topic])
 }
 
-/// Returns a request that allows alice to describe these topics.
+/// Returns a request to create ACLs that allow alice to describe these topics.
 fn allow_describe(topics: impl IntoIterator<Item = String>) -> CreateAclsRequest {
     let creations = topics.into_iter().map(|topic| {
         AclCreation::default()
@@ -140,7 +140,7 @@ async fn a_change_that_does_not_fit_into_a_batch_is_rejected() {
 
     let end = voter.quorum.status().end;
     assert_eq!(call(&node, "admin", 3, allow_describe([name(0)])).await.results[0].error_code, 0);
-    assert!(voter.quorum.status().end > end, "the rejected request should not have created this ACL already");
+    assert!(voter.quorum.status().end > end, "the ACL should be written now, since the first request was rejected");
     voter.stop().await;
 }
 
@@ -153,12 +153,12 @@ async fn a_topic_that_is_being_created_is_not_deleted_without_permission() {
     assert_eq!(call(&node, "admin", 7, create_topic()).await.topics[0].error_code, 0);
     let id = node.image().topic("t").unwrap().id;
 
-    let behind = node_with(Some(voter.quorum.clone()), without_topic, voter.quorum.watch_status());
+    let lagging = node_with(Some(voter.quorum.clone()), without_topic, voter.quorum.watch_status());
     for (topic, error) in [
         (DeleteTopicState::default().with_name(Some(TopicName("t".into()))), ErrorCode::UnknownTopicOrPartition),
         (DeleteTopicState::default().with_name(None).with_topic_id(id.0), ErrorCode::UnknownTopicId),
     ] {
-        let response = call(&behind, "alice", 6, DeleteTopicsRequest::default().with_topics(vec![topic])).await;
+        let response = call(&lagging, "alice", 6, DeleteTopicsRequest::default().with_topics(vec![topic])).await;
         assert_eq!(response.responses[0].error_code, error.code());
     }
     assert!(node.image().topic("t").is_some());
@@ -180,7 +180,7 @@ async fn elect_leaders_v0_reports_errors_per_partition() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_envelope_fails_if_the_controller_resigns_during_its_request() {
+async fn an_envelope_fails_if_the_controller_resigns_while_handling_it() {
     let voter = start().await;
     // Simulate the resignation with a node that has no quorum: it appears active, but every event that it submits fails
     // with NOT_CONTROLLER.

@@ -68,7 +68,7 @@ impl Addresses {
         &self.bootstrap
     }
 
-    /// Voters of `controller.quorum.voters`, with their addresses.
+    /// Returns the voters listed in `controller.quorum.voters`, with their addresses.
     pub fn voters(&self) -> impl Iterator<Item = (NodeId, (String, u16))> {
         self.configured.iter().map(|(id, address)| (*id, address.clone()))
     }

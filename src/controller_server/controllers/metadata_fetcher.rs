@@ -47,7 +47,7 @@ struct LeaderState {
 type Target = (String, u16);
 
 impl MetadataFetcher {
-    /// Creates the source for the observer `node_id`, whose metadata log is in `directory`.
+    /// Creates the source for the observer `node_id`. `directory` is the id of its metadata log directory.
     pub fn new(
         (node_id, directory): (NodeId, DirectoryId),
         cluster_id: String,
@@ -71,9 +71,9 @@ impl MetadataFetcher {
 
     async fn call<R: wire::client::ClientRequest>(&self, request: &R) -> io::Result<R::Response> {
         let target = self.target()?;
-        let idle = self.state.lock().connection.take().filter(|(to, _)| *to == target);
+        let cached = self.state.lock().connection.take().filter(|(to, _)| *to == target);
         let response = async {
-            let mut connection = match idle {
+            let mut connection = match cached {
                 Some((_, connection)) => connection,
                 None => {
                     let name = format!("raft-client-{}", self.node_id);
@@ -95,7 +95,7 @@ impl MetadataFetcher {
         })
     }
 
-    /// Records the leader from a response. Returns true if the leader or the epoch changed.
+    /// Records the leader from a response, unless its epoch is stale. Returns true if the leader or the epoch changed.
     fn update_leader(&self, leader: NodeId, epoch: LeaderEpoch, endpoint: Option<(String, u16)>) -> bool {
         if let (true, Some(address)) = (leader.0 >= 0, endpoint) {
             self.addresses.learn(leader, address);
@@ -105,9 +105,9 @@ impl MetadataFetcher {
             return false;
         }
         let leader = (leader.0 >= 0).then_some(leader);
-        let is_new = (state.leader, state.epoch) != (leader, epoch);
+        let changed = (state.leader, state.epoch) != (leader, epoch);
         (state.leader, state.epoch) = (leader, epoch);
-        is_new
+        changed
     }
 
     fn request(&self, from: Offset, last_epoch: LeaderEpoch, max_bytes: usize) -> FetchRequest {

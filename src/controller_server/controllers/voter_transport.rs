@@ -39,7 +39,7 @@ struct Listener {
     timeout: Duration,
 }
 
-/// A message to be sent, and the channel for its response.
+/// A message to be sent, and the sender that delivers its response to the caller.
 struct PendingMessage {
     message: Bytes,
     response: oneshot::Sender<io::Result<Bytes>>,
@@ -66,13 +66,13 @@ impl Transport for VoterTransport {
             let error = io::Error::new(io::ErrorKind::NotFound, format!("{target} is not a voter"));
             return Box::pin(async move { Err(error) });
         };
-        let sent = voter_channel.enqueue(message);
+        let queued = voter_channel.enqueue(message);
         Box::pin(async move {
-            let (connection, received) = sent?;
+            let (connection, receiver) = queued?;
             // If the caller times out, this future is dropped and the guard retires the connection: later messages use
             // a new one. Messages in flight stay on the old one.
             let mut guard = RetireOnTimeout { voter_channel, connection: Some(connection) };
-            let response = received.await;
+            let response = receiver.await;
             guard.connection = None;
             response.map_err(|_| io::Error::from(io::ErrorKind::ConnectionReset))?
         })
@@ -84,7 +84,7 @@ type SentMessage = (mpsc::Sender<PendingMessage>, oneshot::Receiver<io::Result<B
 impl VoterChannel {
     /// Queues a message on the current connection, or on a new one.
     fn enqueue(&self, message: Bytes) -> io::Result<SentMessage> {
-        let (response, received) = oneshot::channel();
+        let (response, receiver) = oneshot::channel();
         let mut current = self.current.lock();
         let connection = match current.take().filter(|connection| !connection.is_closed()) {
             Some(connection) => connection,
@@ -96,7 +96,7 @@ impl VoterChannel {
         };
         *current = Some(connection.clone());
         match connection.try_send(PendingMessage { message, response }) {
-            Ok(()) => Ok((connection, received)),
+            Ok(()) => Ok((connection, receiver)),
             Err(_) => Err(io::Error::new(io::ErrorKind::WouldBlock, "the queue to the voter is full or closed")),
         }
     }
@@ -145,11 +145,11 @@ async fn run_connection(listener: Arc<Listener>, mut messages: mpsc::Receiver<Pe
     }
 }
 
-/// Correlation ids of the messages in flight, and the channels for their responses.
+/// Correlation ids of the messages in flight, and the senders that deliver their responses to the callers.
 type InFlight = Mutex<VecDeque<(i32, oneshot::Sender<io::Result<Bytes>>)>>;
 
 /// Sends queued messages. When the SASL session expires, closes the queue, so that later messages use a new connection.
-/// Once the queue is closed and drained, waits up to `timeout` for outstanding responses.
+/// Once the queue is closed and drained, sleeps for `timeout` if responses are outstanding, so that they can arrive.
 async fn send_messages(
     requests: &RequestSender,
     (messages, mut session_end): (&mut mpsc::Receiver<PendingMessage>, Option<Instant>),

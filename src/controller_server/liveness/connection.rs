@@ -49,27 +49,27 @@ pub struct Connection {
 
 /// Tries all addresses in turn until one accepts the connection.
 pub async fn connect(end_points: &[BrokerEndpoint]) -> ConnectResult {
-    let (mut refused, mut all) = (false, true);
+    let (mut any_refused, mut all_refused) = (false, true);
     for end_point in end_points {
         let Some(addresses) = addresses(end_point).await else {
-            all = false;
+            all_refused = false;
             continue;
         };
         for address in addresses {
             match timeout(CONNECT_TIMEOUT, Stream::connect(address, options())).await {
-                Ok(Ok(stream)) if is_self_connection(&stream) => refused = true,
+                Ok(Ok(stream)) if is_self_connection(&stream) => any_refused = true,
                 Ok(Ok(stream)) => {
                     let is_unencrypted = UNENCRYPTED.contains(&end_point.security_protocol);
                     let (read, write) = stream.split();
                     let requests = RequestSender::new(write);
                     return ConnectResult::Connection(Connection { read, requests, is_unencrypted });
                 }
-                Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => refused = true,
-                Ok(Err(_)) | Err(_) => all = false,
+                Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => any_refused = true,
+                Ok(Err(_)) | Err(_) => all_refused = false,
             }
         }
     }
-    if refused && all { ConnectResult::Refused } else { ConnectResult::Inconclusive }
+    if any_refused && all_refused { ConnectResult::Refused } else { ConnectResult::Inconclusive }
 }
 
 /// Resolves an endpoint. Returns `None` if the host cannot be resolved or is a wildcard address. Connecting to a

@@ -1,8 +1,8 @@
 //! Watches one incarnation of a broker over a dedicated connection, and sends evidence of the broker's death to the
 //! controller.
 //!
-//! `src/controller/unreachable.rs` defines what counts as evidence, and why. The end of a connection is reported at
-//! once, and the next connection is tried at once, so that a killed process is detected within milliseconds.
+//! `src/controller/unreachable.rs` defines what counts as evidence, and why. When the broker closes the connection,
+//! the probe reports that and reconnects at once, so that a killed process is detected within milliseconds.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -74,10 +74,10 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
         }
     };
     let mut history = ConnectionHistory::default();
-    let (mut closed, mut others) = (RetryDelay::default(), RetryDelay::default());
-    let mut next = None;
+    let (mut close_backoff, mut other_backoff) = (RetryDelay::default(), RetryDelay::default());
+    let mut reconnect_result = None;
     loop {
-        let result = match next.take() {
+        let result = match reconnect_result.take() {
             Some(result) => result,
             None => connection::connect(&broker.end_points).await,
         };
@@ -111,9 +111,9 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                     }
                 };
                 if since.elapsed_ms() >= ACCEPTED_MS {
-                    closed = RetryDelay::default();
+                    close_backoff = RetryDelay::default();
                 }
-                others = RetryDelay::default();
+                other_backoff = RetryDelay::default();
                 let is_closed = end == ConnectionEnd::ClosedByBroker;
                 history = ConnectionHistory {
                     was_closed: is_closed,
@@ -122,18 +122,18 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                 };
                 if is_closed {
                     tracing::debug!(broker = %broker.broker_id, "the broker closed a connection");
-                    let next_delay = closed.next_delay(CLOSED_MS);
+                    let next_delay = close_backoff.next_delay(CLOSED_MS);
                     if next_delay.is_zero() {
                         // Reconnect without waiting for the report. A killed broker may be listening again within
                         // milliseconds, so a later attempt could miss the refusal that proves it died.
                         let again = connection::connect(&broker.end_points);
-                        next = Some(tokio::join!(report(Evidence::Disconnected), again).1);
+                        reconnect_result = Some(tokio::join!(report(Evidence::Disconnected), again).1);
                         continue;
                     }
                     report(Evidence::Disconnected).await;
                     next_delay
                 } else {
-                    others.next_delay(INCONCLUSIVE_MS)
+                    other_backoff.next_delay(INCONCLUSIVE_MS)
                 }
             }
             ConnectResult::Refused => {
@@ -146,15 +146,15 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                     report(Evidence::Disconnected).await;
                 }
                 if history.was_closed {
-                    let now = quorum.status();
-                    (history.is_dead, history.reported_in) = (true, now.active.then_some(now.epoch));
+                    let current = quorum.status();
+                    (history.is_dead, history.reported_in) = (true, current.active.then_some(current.epoch));
                     report(Evidence::ConnectionRefused).await;
                 }
-                others.next_delay(REFUSED_MS)
+                other_backoff.next_delay(REFUSED_MS)
             }
             ConnectResult::Inconclusive => {
                 history.refused_since = false;
-                others.next_delay(INCONCLUSIVE_MS)
+                other_backoff.next_delay(INCONCLUSIVE_MS)
             }
         };
         let epoch = status.borrow_and_update().epoch;

@@ -1,4 +1,4 @@
-//! Runs one liveness probe for every registered, unfenced broker except this node's own.
+//! Runs a liveness probe for each registered, unfenced broker except this node's own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ impl Drop for Probe {
 }
 
 impl Probe {
-    /// Returns true if the broker has not restarted and its endpoints are unchanged.
+    /// Returns true if the broker has neither restarted nor changed its endpoints since this probe started.
     fn watches(&self, broker: &RegisterBrokerRecord) -> bool {
         (self.broker.broker_epoch, &self.broker.end_points) == (broker.broker_epoch, &broker.end_points)
     }
@@ -65,9 +65,9 @@ impl Probes {
     }
 
     fn update(&mut self, image: &Image) {
-        let unfenced = |id: &NodeId| image.brokers.get(id).filter(|broker| !broker.fenced && *id != self.node_id);
-        self.by_broker.retain(|id, probe| unfenced(id).is_some_and(|broker| probe.watches(broker)));
-        for (id, broker) in image.brokers.iter().filter_map(|(id, _)| Some((id, unfenced(id)?))) {
+        let to_probe = |id: &NodeId| image.brokers.get(id).filter(|broker| !broker.fenced && *id != self.node_id);
+        self.by_broker.retain(|id, probe| to_probe(id).is_some_and(|broker| probe.watches(broker)));
+        for (id, broker) in image.brokers.iter().filter_map(|(id, _)| Some((id, to_probe(id)?))) {
             self.by_broker.entry(*id).or_insert_with(|| {
                 let (quorum, watched) = (self.quorum.clone(), broker.clone());
                 let watch = move || probe::watch(quorum.clone(), watched.clone());

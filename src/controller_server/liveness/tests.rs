@@ -14,7 +14,7 @@ use kit::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_broker_is_fenced_at_once_and_so_is_its_next_incarnation() {
+async fn a_broker_is_fenced_at_once_each_time_it_is_killed() {
     let controller = TestController::start(LONG_SESSION_MS).await;
     for _ in 0..2 {
         let mut broker_socket = FakeBroker::start(Behavior::Silent);
@@ -61,13 +61,13 @@ async fn a_silent_broker_is_fenced_when_its_session_times_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_monitor_fences_no_broker() {
     let mut controller = TestController::start(1_500).await;
-    let (mut broker_socket, mut own) = (FakeBroker::start(Behavior::Silent), FakeBroker::start(Behavior::Silent));
-    controller.join(CONTROLLER, vec![own.end_point()]).await;
+    let (mut broker_socket, mut colocated) = (FakeBroker::start(Behavior::Silent), FakeBroker::start(Behavior::Silent));
+    controller.join(CONTROLLER, vec![colocated.end_point()]).await;
     controller.join(BROKER, vec![broker_socket.end_point()]).await;
     broker_socket.until_seen(|observed| observed.bytes > 0).await;
     controller.monitor.take().unwrap().stop().await;
     broker_socket.until_seen(|observed| observed.ended == 1).await;
-    assert_eq!(own.observed.borrow_and_update().connections, 0, "a process should not watch itself");
+    assert_eq!(colocated.observed.borrow_and_update().connections, 0, "a node should not probe its own broker");
     broker_socket.kill().await;
     assert!(!controller.is_fenced(BROKER));
     let end = controller.quorum.status().end;
@@ -76,12 +76,12 @@ async fn a_stopped_monitor_fences_no_broker() {
     images.mark_unchanged();
     assert!(timeout(Duration::from_secs(2), images.changed()).await.is_err());
     assert_eq!((controller.is_fenced(BROKER), controller.quorum.status().end), (false, end));
-    own.kill().await;
+    colocated.kill().await;
     controller.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broker_is_fenced_only_if_all_its_endpoints_refuse() {
+async fn a_broker_is_fenced_only_if_all_its_endpoints_refuse_connections() {
     let controller = TestController::start(LONG_SESSION_MS).await;
     let (mut first, mut second) = (FakeBroker::start(Behavior::Silent), FakeBroker::start(Behavior::Silent));
     controller.join(BROKER, vec![first.end_point(), second.end_point()]).await;
@@ -94,10 +94,10 @@ async fn a_broker_is_fenced_only_if_all_its_endpoints_refuse() {
 
     let no_evidence = [end_point("0.0.0.0", 9092), end_point("", 9092), end_point("name.invalid", 9092)];
     for (broker, no_evidence) in (5..).map(NodeId).zip(no_evidence) {
-        let mut only = FakeBroker::start(Behavior::Silent);
-        controller.join(broker, vec![no_evidence.clone(), only.end_point()]).await;
-        only.until_seen(|observed| observed.bytes > 0).await;
-        only.kill().await;
+        let mut reachable = FakeBroker::start(Behavior::Silent);
+        controller.join(broker, vec![no_evidence.clone(), reachable.end_point()]).await;
+        reachable.until_seen(|observed| observed.bytes > 0).await;
+        reachable.kill().await;
         assert!(!controller.is_fenced_within(Duration::from_millis(400), broker).await, "{no_evidence:?}");
     }
     controller.stop().await;
@@ -146,7 +146,7 @@ async fn a_new_active_controller_fences_a_broker_that_died_before_the_election()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_active_controller_fences_a_dead_broker_whose_next_incarnation_listens() {
+async fn a_new_active_controller_fences_a_dead_broker_even_if_its_port_is_open_again() {
     let mut controllers = start_three(LONG_SESSION_MS).await;
     let mut broker_socket = FakeBroker::start(Behavior::Silent);
     let mut first = controllers.remove(active_index(&controllers).await);
@@ -161,8 +161,8 @@ async fn a_new_active_controller_fences_a_dead_broker_whose_next_incarnation_lis
         !first.is_fenced_within(Duration::from_millis(400), BROKER).await,
         "standby controllers should not fence brokers"
     );
-    let mut again = FakeBroker::start_at(Behavior::Silent, end_point.port);
-    again.until_seen(|observed| observed.connections == 2).await;
+    let mut restarted = FakeBroker::start_at(Behavior::Silent, end_point.port);
+    restarted.until_seen(|observed| observed.connections == 2).await;
     first.quorum.shutdown().await;
     let second = controllers.remove(active_index(&controllers).await);
     assert!(second.is_fenced_within(Duration::from_secs(2), BROKER).await, "the dead broker should be fenced");
@@ -178,6 +178,7 @@ async fn a_broker_that_sends_garbage_is_not_fenced() {
     let mut broker_socket = FakeBroker::start(Behavior::SendsGarbage);
     controller.join(BROKER, vec![broker_socket.end_point()]).await;
     broker_socket.until_seen(|observed| observed.ended >= 2).await;
+    // The peer did not behave like a broker, so its death is no evidence that the registered broker has died.
     broker_socket.kill().await;
     assert!(!controller.is_fenced_within(Duration::from_millis(400), BROKER).await, "the broker should stay unfenced");
     controller.stop().await;

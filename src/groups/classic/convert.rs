@@ -57,8 +57,8 @@ impl Groups {
         Some(group)
     }
 
-    /// Installs the classic group that a consumer group was downgraded to: writes its record and starts the members'
-    /// sessions. If `rebalance` is true, the members have to rejoin.
+    /// Completes the downgrade of a consumer group: installs the classic group, writes its record and starts the
+    /// members' sessions. If `rebalance` is true, the members have to rejoin.
     pub(crate) fn install_classic_group(
         &mut self,
         now: Timestamp,

@@ -61,7 +61,7 @@ pub(crate) struct ClassicGroup {
     pub(super) supported_protocols: BTreeMap<String, usize>,
     /// The subscribed topics, if the protocol type is `consumer`; `None` if unknown or undecodable.
     pub(crate) subscribed: Option<BTreeSet<TopicName>>,
-    /// True if a member has joined during the current delay of the initial rebalance.
+    /// True if a member has joined during the current initial rebalance delay.
     pub(super) new_member_added: bool,
     /// The length of the current initial rebalance delay, and the time left for extending it, in milliseconds. Set only
     /// while a previously empty group waits for more members (`group.initial.rebalance.delay.ms`).

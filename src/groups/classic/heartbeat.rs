@@ -20,8 +20,8 @@ impl Groups {
         if let Some(Group::Consumer(group)) = state.group(&request.group) {
             return self.classic_heartbeat_in_consumer_group(now, out.wall, group, request);
         }
-        let beat = self.with_classic(now, &request.group, out, |group, ctx| group.heartbeat(ctx, request));
-        beat.unwrap_or(ErrorCode::UnknownMemberId)
+        let error = self.with_classic(now, &request.group, out, |group, ctx| group.heartbeat(ctx, request));
+        error.unwrap_or(ErrorCode::UnknownMemberId)
     }
 
     /// Renews the session of a member that commits offsets, except while the group leader computes assignments.

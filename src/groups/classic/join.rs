@@ -28,7 +28,7 @@ impl Groups {
         let mut names = BTreeSet::new();
         request.protocols.retain(|protocol| names.insert(protocol.name.clone())); // Duplicate names count once.
 
-        let mut tombstones = Vec::new();
+        let mut creation_records = Vec::new();
         if !self.classic_groups.contains_key(request.group.as_str()) {
             let id: GroupId = request.group.as_str().into();
             match state.group(&id) {
@@ -50,22 +50,22 @@ impl Groups {
                 other => {
                     // Create the classic group. If an empty consumer group has the same id, delete that group first.
                     if let Some(Group::Consumer(group)) = other {
-                        group.tombstones(&id, &mut tombstones);
+                        group.tombstones(&id, &mut creation_records);
                     }
                     let group = ClassicGroup::new(id.clone(), out.wall);
-                    tombstones.push(group.empty_record());
+                    creation_records.push(group.empty_record());
                     self.classic_groups.insert(id, Box::new(group));
                 }
             }
         }
         // The records that create the group are written first, even if its first member is rejected.
-        out.records.extend(tombstones);
+        out.records.extend(creation_records);
         let id = request.group.clone();
         self.with_classic(now, &id, out, |group, ctx| group.join(ctx, to, request));
     }
 
     /// Runs the checks that do not depend on the group's state. The client's `session.timeout.ms` must be between
-    /// `group.min.session.timeout.ms` (`classicGroupMinSessionTimeoutMs`) and `group.max.session.timeout.ms`.
+    /// `group.min.session.timeout.ms` and `group.max.session.timeout.ms`.
     fn check_join(&self, request: &JoinGroup) -> Result<(), ErrorCode> {
         let settings = &self.settings;
         if request.group.is_empty() {
@@ -74,11 +74,11 @@ impl Groups {
         if !(settings.min_session_timeout_ms..=settings.max_session_timeout_ms).contains(&request.session_timeout_ms) {
             return Err(ErrorCode::InvalidSessionTimeout);
         }
-        let name = request.instance.as_ref().unwrap_or(&request.client_id);
+        let member_id_prefix = request.instance.as_ref().unwrap_or(&request.client_id);
         let texts = [&request.group, &request.member, &request.client_id, &request.client_host, &request.protocol_type];
         let names = request.protocols.iter().map(|protocol| &protocol.name);
         let too_long = texts.into_iter().chain(names).any(|text| text.len() > MAX_STRING_LEN);
-        if too_long || name.len() > MAX_STRING_LEN - "-00000000-0000-0000-0000-000000000000".len() {
+        if too_long || member_id_prefix.len() > MAX_STRING_LEN - "-00000000-0000-0000-0000-000000000000".len() {
             return Err(ErrorCode::UnknownServerError); // The string is too long for a record.
         }
         Ok(())
@@ -122,8 +122,8 @@ impl ClassicGroup {
 
     /// Handles a join without a member id.
     fn join_new(&mut self, ctx: &mut GroupContext<'_>, to: Token, request: JoinGroup) {
-        let name = request.instance.as_ref().unwrap_or(&request.client_id);
-        let id: MemberId = format!("{name}-{}", request.random_id.0).into();
+        let member_id_prefix = request.instance.as_ref().unwrap_or(&request.client_id);
+        let id: MemberId = format!("{member_id_prefix}-{}", request.random_id.0).into();
         match request.instance.as_ref().and_then(|instance| self.static_members.get(instance).cloned()) {
             Some(old) => self.replace_static_member(ctx, to, &old, id, request),
             None if request.instance.is_none() && request.requires_known_member => {
@@ -170,25 +170,25 @@ impl ClassicGroup {
     /// Handles a join of an existing member (`classicGroupJoinExistingMember`).
     fn rejoin(&mut self, ctx: &mut GroupContext<'_>, to: Token, request: JoinGroup) {
         if let Err(error) = self.check_member(&request.member, request.instance.as_deref()) {
-            let joined = JoinGroupResult { protocol_name: None, ..JoinGroupResult::failed(error, &request.member) };
-            ctx.respond(to, Response::JoinGroup(joined));
+            let failure = JoinGroupResult { protocol_name: None, ..JoinGroupResult::failed(error, &request.member) };
+            ctx.respond(to, Response::JoinGroup(failure));
             return;
         }
-        let same = self.members.get(request.member.as_str()).is_some_and(|it| it.protocols == request.protocols);
+        let unchanged = self.members.get(request.member.as_str()).is_some_and(|it| it.protocols == request.protocols);
         match self.state {
             // Resend the current generation: the member may have missed the previous JoinGroup response.
-            GroupState::CompletingRebalance if same => {
+            GroupState::CompletingRebalance if unchanged => {
                 let joined = self.join_result(&request.member);
                 ctx.respond(to, Response::JoinGroup(joined));
             }
-            // A follower whose protocols have not changed just receives the current generation. The group leader does
+            // A non-leader whose protocols have not changed just receives the current generation. The group leader does
             // not take this path: it rejoins to trigger a new assignment, for example when topics have changed.
-            GroupState::Stable if same && !self.is_leader(&request.member) => {
+            GroupState::Stable if unchanged && !self.is_leader(&request.member) => {
                 let joined = self.join_result(&request.member);
                 ctx.respond(to, Response::JoinGroup(joined));
             }
             GroupState::PreparingRebalance | GroupState::CompletingRebalance | GroupState::Stable => {
-                self.explain_rejoin(ctx, &request, same);
+                self.explain_rejoin(ctx, &request, unchanged);
                 self.update(ctx, Some(to), &request);
                 self.rebalance_or_complete(ctx);
             }
@@ -222,15 +222,15 @@ impl ClassicGroup {
     }
 
     /// Adds the rejoin of a member to the group's history, if the rejoin changes the subscription or causes the
-    /// rebalance. `same` is true if the member's protocols have not changed.
-    fn explain_rejoin(&self, ctx: &mut GroupContext<'_>, request: &JoinGroup, same: bool) {
+    /// rebalance. `unchanged` is true if the member's protocols have not changed.
+    fn explain_rejoin(&self, ctx: &mut GroupContext<'_>, request: &JoinGroup, unchanged: bool) {
         let Some(member) = self.members.get(request.member.as_str()) else { return };
-        let topics = if same { None } else { self.topics_in(&request.protocols) };
+        let topics = if unchanged { None } else { self.topics_in(&request.protocols) };
         let topics = topics.filter(|topics| self.topics_in(&member.protocols).as_ref() != Some(topics));
         let reason = match topics {
             Some(_) => "changed its subscription",
             None if self.state == GroupState::PreparingRebalance => return,
-            None if same => "rejoined as the group leader, for a new assignment",
+            None if unchanged => "rejoined as the group leader, for a new assignment",
             None => "rejoined with changed metadata, such as its owned partitions",
         };
         let rejoined = event(member.names(), &with_reason(reason, request.reason.as_deref()));

@@ -28,14 +28,14 @@ impl Groups {
             };
             return Ok(request.members.into_iter().map(unknown_member).collect());
         }
-        let left = self.with_classic(now, &request.group, out, |group, ctx| group.leave(ctx, request.members));
-        Ok(left.unwrap_or_default())
+        let results = self.with_classic(now, &request.group, out, |group, ctx| group.leave(ctx, request.members));
+        Ok(results.unwrap_or_default())
     }
 }
 
 impl ClassicGroup {
     fn leave(&mut self, ctx: &mut GroupContext<'_>, members: Vec<MemberIdentity>) -> Vec<LeaveMemberResult> {
-        let mut all = Vec::new();
+        let mut results = Vec::new();
         for leaving in members {
             let error = match self.find_leaving_member(&leaving) {
                 Ok(id) => {
@@ -45,16 +45,16 @@ impl ClassicGroup {
                 }
                 Err(error) => error,
             };
-            all.push(LeaveMemberResult { member: leaving.member, instance: leaving.instance, error });
+            results.push(LeaveMemberResult { member: leaving.member, instance: leaving.instance, error });
         }
-        if all.iter().any(|left| left.error == ErrorCode::None) {
+        if results.iter().any(|result| result.error == ErrorCode::None) {
             match self.state {
                 GroupState::Stable | GroupState::CompletingRebalance => self.prepare_rebalance(ctx),
                 GroupState::PreparingRebalance => self.complete_if_all_joined(ctx),
                 GroupState::Empty => {}
             }
         }
-        all
+        results
     }
 
     /// Returns the id of the member that leaves. An administrator identifies a static member by its instance id alone.

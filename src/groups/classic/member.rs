@@ -37,7 +37,7 @@ impl Member {
             client_id: record.client_id.clone(),
             client_host: record.client_host.clone(),
             rebalance_timeout_ms: match record.rebalance_timeout {
-                -1 => record.session_timeout, // Records before Kafka 0.10.1 have no rebalance timeout.
+                -1 => record.session_timeout, // Records written before Kafka 0.10.1 have no rebalance timeout.
                 timeout => timeout,
             },
             session_timeout_ms: record.session_timeout,
@@ -63,7 +63,7 @@ impl Member {
         }
     }
 
-    /// Returns the member id, the `client.id` and the address, for the group's rebalance history.
+    /// Returns the member id, the `client.id` and the client host, for the group's rebalance history.
     pub(super) fn names(&self) -> [&str; 3] {
         [&self.id, &self.client_id, &self.client_host]
     }

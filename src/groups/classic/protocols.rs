@@ -8,10 +8,11 @@ use super::{ClassicGroup, GroupState, Member};
 use crate::Protocol;
 use crate::protocol::ConsumerProtocolSubscription;
 
-/// The largest subscription, in bytes, that is decoded to show its topics in the group's rebalance history.
+/// Subscriptions larger than this are not decoded for the group's rebalance history.
 const MAX_DECODED_BYTES: usize = 64 << 10;
 
 impl ClassicGroup {
+    /// Updates how many members support each protocol, when `member` is added or removed.
     pub(super) fn count_protocols(&mut self, member: &Member, added: bool) {
         for protocol in &member.protocols {
             if added {
@@ -57,8 +58,8 @@ impl ClassicGroup {
         self.members.values().map(|member| member.metadata(self.protocol.as_deref()).len()).sum()
     }
 
-    /// Returns the topics that the members of a `consumer` group subscribe to, or `None` if a subscription cannot be
-    /// decoded (`ClassicGroup.computeSubscribedTopics`).
+    /// Returns the topics that the members subscribe to (`ClassicGroup.computeSubscribedTopics`). Returns `None` if the
+    /// protocol type is not `consumer`, the members have no selected protocol yet, or a subscription cannot be decoded.
     pub(super) fn subscribed_topics(&self) -> Option<BTreeSet<TopicName>> {
         if !self.is_consumer_type() {
             return None;

@@ -12,10 +12,10 @@ impl Groups {
     pub(crate) fn on_join_deadline(&mut self, now: Timestamp, id: &GroupId, out: &mut Decision) {
         self.with_classic(now, id, out, |group, ctx| match group.initial_delay.take() {
             _ if group.state != GroupState::PreparingRebalance => {}
-            Some((waited, more)) if group.new_member_added && more != 0 => {
+            Some((waited_ms, remaining_ms)) if group.new_member_added && remaining_ms != 0 => {
                 group.new_member_added = false;
-                let next = ctx.settings.initial_rebalance_delay_ms.min(more);
-                group.extend_initial_delay(ctx, next, more.saturating_sub(waited).max(0));
+                let next = ctx.settings.initial_rebalance_delay_ms.min(remaining_ms);
+                group.extend_initial_delay(ctx, next, remaining_ms.saturating_sub(waited_ms).max(0));
             }
             _ => group.complete_join(ctx),
         });
@@ -70,8 +70,8 @@ impl ClassicGroup {
         }
     }
 
-    fn extend_initial_delay(&mut self, ctx: &mut GroupContext<'_>, delay_ms: i32, more_ms: i32) {
-        self.initial_delay = Some((delay_ms, more_ms));
+    fn extend_initial_delay(&mut self, ctx: &mut GroupContext<'_>, delay_ms: i32, remaining_ms: i32) {
+        self.initial_delay = Some((delay_ms, remaining_ms));
         ctx.set_timer(&self.id, Timer::Join, delay_ms);
     }
 
@@ -119,6 +119,7 @@ impl ClassicGroup {
         }
     }
 
+    /// Begins a new generation in `state`. The caller has already incremented the generation id.
     fn next_generation(&mut self, ctx: &mut GroupContext<'_>, state: GroupState) {
         let reason = format!("generation {} began (members: {})", self.generation, self.members.len());
         ctx.out.explain(&self.id, NO_MEMBER, &reason);
@@ -144,12 +145,12 @@ impl ClassicGroup {
     fn respond_to_joins(&mut self, ctx: &mut GroupContext<'_>) {
         let ids: Vec<_> = self.members.keys().cloned().collect();
         for id in &ids {
-            let joined = self.join_result(id);
+            let response = self.join_result(id);
             let Some(member) = self.members.get_mut(id) else { continue };
             member.is_new = false;
             if let Some(token) = member.join.take() {
                 self.awaiting_join -= 1;
-                ctx.respond(token, Response::JoinGroup(joined));
+                ctx.respond(token, Response::JoinGroup(response));
             }
             self.renew_session(ctx, id);
         }

@@ -23,23 +23,24 @@ impl ClassicGroup {
         self.change_member_id(ctx, old, &new);
         self.renew_session(ctx, &new);
         request.member = new.to_string();
-        let waits = self.state != GroupState::Stable || self.protocol != self.protocol_with(&new, &request);
-        self.update(ctx, waits.then_some(to), &request);
+        let waits_for_rebalance =
+            self.state != GroupState::Stable || self.protocol != self.protocol_with(&new, &request);
+        self.update(ctx, waits_for_rebalance.then_some(to), &request);
         let names = [&new, request.client_id.as_str(), &request.client_host];
         ctx.out.explain(&self.id, names, &with_reason(STATIC_MEMBER_RETURNED, request.reason.as_deref()));
         match self.state {
-            GroupState::Stable if !waits => {
+            GroupState::Stable if !waits_for_rebalance => {
                 let record = self.record(|member| member.assignment.clone());
                 if !ctx.fits_in_batch(&record) {
                     let error = ErrorCode::UnknownServerError;
-                    let joined = JoinGroupResult {
+                    let failure = JoinGroupResult {
                         error,
                         member: String::new(),
                         leader,
                         members: vec![],
                         ..self.join_result(&new)
                     };
-                    ctx.respond(to, Response::JoinGroup(joined));
+                    ctx.respond(to, Response::JoinGroup(failure));
                     ctx.out.events.pop();
                     *self = before;
                     self.end_session(ctx, &new);
@@ -51,8 +52,8 @@ impl ClassicGroup {
                 if request.supports_skipping_assignment {
                     joined.skip_assignment = self.is_leader(&new);
                 } else {
-                    // The client does not support `skip_assignment`. Send it the old leader id, so that it does not act
-                    // as the leader and compute an assignment.
+                    // The client does not support `skip_assignment`. Send it the leader's member id from before the
+                    // replacement, so that it does not act as the leader and compute an assignment.
                     joined = JoinGroupResult { leader, members: vec![], ..joined };
                 }
                 ctx.respond(to, Response::JoinGroup(joined));
@@ -82,9 +83,9 @@ impl ClassicGroup {
     fn change_member_id(&mut self, ctx: &mut GroupContext<'_>, old: &MemberId, new: &MemberId) {
         let Some((at, _, mut member)) = self.members.shift_remove_full(old) else { return };
         if let Some(token) = self.take_join(&mut member) {
-            let joined =
+            let fenced =
                 JoinGroupResult { protocol_name: None, ..JoinGroupResult::failed(ErrorCode::FencedInstanceId, old) };
-            ctx.respond(token, Response::JoinGroup(joined));
+            ctx.respond(token, Response::JoinGroup(fenced));
         }
         if let Some(token) = member.sync.take() {
             ctx.respond(token, Response::SyncGroup(SyncGroupResult::failed(ErrorCode::FencedInstanceId)));

@@ -98,7 +98,7 @@ impl Groups {
         out: &mut Decision,
     ) -> Vec<LeaveMemberResult> {
         let id = request.group;
-        let (mut all, mut leaving, mut draft) = (Vec::new(), Vec::new(), Draft::of(&id, Some(group)));
+        let (mut results, mut leaving, mut draft) = (Vec::new(), Vec::new(), Draft::of(&id, Some(group)));
         for it in request.members {
             let member = match &it.instance {
                 None => group.member(&it.member).cloned().ok_or(ApiError::code(ErrorCode::UnknownMemberId)),
@@ -119,22 +119,22 @@ impl Groups {
                 }
                 Err(ApiError { code, .. }) => code,
             };
-            all.push(LeaveMemberResult { member: it.member, instance: it.instance, error });
+            results.push(LeaveMemberResult { member: it.member, instance: it.instance, error });
         }
         self.fence_members(now, draft, &leaving, out);
-        all
+        results
     }
 
     /// Returns the classic member that a request identifies, with its first protocol.
     fn classic_member(
         &self,
         group: &ConsumerGroup,
-        id: &str,
+        group_id: &str,
         member: &str,
         instance: Option<&str>,
     ) -> Result<(Arc<Member>, ClassicProtocol), ErrorCode> {
         let known = match instance {
-            None => group.member(member).cloned().ok_or_else(|| unknown_member(id, member)),
+            None => group.member(member).cloned().ok_or_else(|| unknown_member(group_id, member)),
             Some(instance) => require_static(group.static_member(instance).cloned(), instance)
                 .and_then(|known| check_instance_id(&known, member, instance).map(|()| known)),
         };

@@ -28,8 +28,8 @@ pub struct ConsumerCommitter<'a> {
 pub enum CommitValidator {
     /// All partitions.
     All,
-    /// Partitions that were assigned to the member in the given epoch or earlier. Applies when the member commits with
-    /// an older epoch than its current one (KIP-1251).
+    /// Partitions that were assigned to the member in the request's epoch (the `i32`) or earlier. Applies when the
+    /// member commits with an older epoch than its current one (KIP-1251).
     AssignedUpTo(Arc<Member>, i32),
 }
 
@@ -74,9 +74,9 @@ impl CommitValidator {
     /// Validates one partition. An error fails the whole request.
     pub fn check(&self, topic: TopicId, partition: PartitionIndex) -> Result<(), ErrorCode> {
         let Self::AssignedUpTo(member, epoch) = self else { return Ok(()) };
-        let since = |held| super::partitions::epoch_of(held, topic, partition);
-        match since(&member.assigned).or_else(|| since(&member.revoking)) {
-            Some(since) if *epoch >= since => Ok(()),
+        let assignment_epoch_in = |held| super::partitions::epoch_of(held, topic, partition);
+        match assignment_epoch_in(&member.assigned).or_else(|| assignment_epoch_in(&member.revoking)) {
+            Some(assignment_epoch) if *epoch >= assignment_epoch => Ok(()),
             _ => Err(stale_epoch_error(member)),
         }
     }

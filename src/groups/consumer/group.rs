@@ -11,7 +11,7 @@ use super::partitions::{AssignedPartitions, Partitions, each};
 use crate::records::*;
 use crate::{Map, MemberId, Record};
 
-/// A consumer group. Clones share their contents.
+/// A consumer group. Cloning is cheap, because its maps are copy-on-write.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConsumerGroup {
     /// The group epoch, which is bumped by changes of members, subscriptions and topics.
@@ -85,7 +85,7 @@ impl GroupState {
 }
 
 /// A new group. Its epochs start at 1, because member epoch 0 means "rejoin". If they started at 0, the first member
-/// could be given that epoch while it waits for its assignment.
+/// could be given epoch 0 while it waits for its assignment.
 impl Default for ConsumerGroup {
     fn default() -> Self {
         Self {
@@ -288,9 +288,9 @@ impl ConsumerGroup {
         if old.as_ref().is_none_or(|old| old.topics != member.topics) {
             member.topics.iter().for_each(|topic| self.count_topic(topic, |it| it.by_name += 1));
         }
-        for at in each(&member.assigned).chain(each(&member.revoking)) {
-            if self.owners.get(&at).is_none_or(|epoch| *epoch < member.epoch) {
-                self.owners.insert_mut(at, member.epoch);
+        for partition in each(&member.assigned).chain(each(&member.revoking)) {
+            if self.owners.get(&partition).is_none_or(|epoch| *epoch < member.epoch) {
+                self.owners.insert_mut(partition, member.epoch);
             }
         }
         self.classic_members += usize::from(member.classic.is_some());
@@ -319,9 +319,9 @@ impl ConsumerGroup {
         if new.is_none_or(|new| new.topics != old.topics) {
             old.topics.iter().for_each(|topic| self.count_topic(topic, |it| it.by_name = it.by_name.saturating_sub(1)));
         }
-        for at in each(&old.assigned).chain(each(&old.revoking)) {
-            if self.owners.get(&at) == Some(&old.epoch) {
-                self.owners.remove_mut(&at);
+        for partition in each(&old.assigned).chain(each(&old.revoking)) {
+            if self.owners.get(&partition) == Some(&old.epoch) {
+                self.owners.remove_mut(&partition);
             }
         }
         self.classic_members -= usize::from(old.classic.is_some());

@@ -55,8 +55,8 @@ mod tests {
     #[test]
     fn hashes_equal_apache_kafkas() {
         let id = |high: u64, low: u64| TopicId::from_bytes((u128::from(high) << 64 | u128::from(low)).to_be_bytes());
-        let racks = |replicas: &[&[&str]]| -> Vec<Vec<Arc<str>>> {
-            replicas.iter().map(|racks| racks.iter().map(|rack| Arc::from(*rack)).collect()).collect()
+        let racks = |partitions: &[&[&str]]| -> Vec<Vec<Arc<str>>> {
+            partitions.iter().map(|racks| racks.iter().map(|rack| Arc::from(*rack)).collect()).collect()
         };
         let a = topic_hash(id(0x0101_0101_0101_0101, 0x0101_0101_0101_0101), "a", &racks(&[&[]]));
         let b = topic_hash(

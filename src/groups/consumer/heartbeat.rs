@@ -22,7 +22,7 @@ pub struct ConsumerGroupHeartbeatResult {
     pub epoch: i32,
     /// The time until the next heartbeat, in milliseconds; 0 for a member that leaves.
     pub heartbeat_interval_ms: i32,
-    /// The member's assignment; `None` if unchanged since the last response.
+    /// The member's assignment. `None` tells the member to keep its current one.
     pub assignment: Option<Partitions>,
 }
 
@@ -78,16 +78,16 @@ impl Groups {
         let updated = self.reconcile_member(now, &mut draft, updated, subscription_changed, request.owned.as_ref())?;
         self.start_session(now, &draft.id, &updated);
 
-        let is_full = request.rebalance_timeout_ms != -1
+        let is_full_request = request.rebalance_timeout_ms != -1
             && (request.topics.is_some() || request.regex.is_some())
             && request.owned.is_some();
-        let send_assignment = joins || is_full || updated.assigned != member.assigned;
+        let send_assignment = joins || is_full_request || updated.assigned != member.assigned;
         let refresh = regex.refresh.then(|| self.regex_refresh(&draft, request.visible_topics.clone()));
-        let config = self.group_config(&draft.id).and_then(|it| it.consumer_heartbeat_interval_ms);
+        let interval_override = self.group_config(&draft.id).and_then(|it| it.consumer_heartbeat_interval_ms);
         let result = ConsumerGroupHeartbeatResult {
             member: updated.id.to_string(),
             epoch: updated.epoch,
-            heartbeat_interval_ms: config.unwrap_or(self.settings.consumer.heartbeat_interval_ms),
+            heartbeat_interval_ms: interval_override.unwrap_or(self.settings.consumer.heartbeat_interval_ms),
             assignment: send_assignment.then(|| without_epochs(&updated.assigned)),
         };
         self.close_draft(now, draft, out)?;
@@ -103,10 +103,10 @@ impl Groups {
         member: &str,
         instance: Option<&str>,
     ) -> Result<(), ApiError> {
-        let most = self.settings.consumer.max_size;
+        let max_size = self.settings.consumer.max_size;
         let is_returning = instance.is_some_and(|instance| group.static_member(instance).is_some());
-        if group.len() as i64 >= i64::from(most) && group.member(member).is_none() && !is_returning {
-            let message = format!("The consumer group has reached its maximum capacity of {most} members.");
+        if group.len() as i64 >= i64::from(max_size) && group.member(member).is_none() && !is_returning {
+            let message = format!("The consumer group has reached its maximum capacity of {max_size} members.");
             return Err(ApiError::new(ErrorCode::GroupMaxSizeReached, message));
         }
         Ok(())
@@ -136,7 +136,8 @@ fn dynamic_member(group: &ConsumerGroup, request: &ConsumerGroupHeartbeat) -> Re
     }
 }
 
-/// Returns the static member that a request identifies. A join with a new member id replaces the old member.
+/// Returns the static member that a request identifies. A join with a new member id replaces the old member if that
+/// member has left or uses the classic protocol. Otherwise, such a join fails with UNRELEASED_INSTANCE_ID.
 fn static_member(draft: &mut Draft, request: &ConsumerGroupHeartbeat, instance: &str) -> Result<Member, ApiError> {
     let member = draft.group.static_member(instance).cloned();
     if request.member_epoch != 0 {
@@ -210,7 +211,7 @@ fn check_epoch(member: &Member, received: i32, owned: Option<&Partitions>) -> Re
         return Ok(());
     }
     let known = member.epoch;
-    let size = if received > known { "greater" } else { "smaller" };
+    let relation = if received > known { "greater" } else { "smaller" };
     if received < known
         && received == member.previous_epoch
         && owned.is_some_and(|owned| owns_only_assigned(owned, member))
@@ -218,8 +219,8 @@ fn check_epoch(member: &Member, received: i32, owned: Option<&Partitions>) -> Re
         return Ok(());
     }
     let message = format!(
-        "The consumer group member has a {size} member epoch ({received}) than the one known by the group coordinator \
-         ({known}). The member must abandon all its partitions and rejoin."
+        "The consumer group member has a {relation} member epoch ({received}) than the one known by the group \
+         coordinator ({known}). The member must abandon all its partitions and rejoin."
     );
     Err(ApiError::new(ErrorCode::FencedMemberEpoch, message))
 }

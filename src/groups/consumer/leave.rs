@@ -38,7 +38,7 @@ impl Groups {
         let mut draft = Draft::of(id, Some(group));
         if request.instance.is_some() && request.member_epoch == STATIC_LEAVE {
             draft.write_assignment(&left_temporarily(&member));
-            draft.explain(member.names(), "left for a while: its partitions stay assigned until its session expires");
+            draft.explain(member.names(), "left temporarily: its partitions stay assigned until its session expires");
             self.close_draft(now, draft, out)?;
         } else {
             draft.explain(member.names(), "left");
@@ -66,12 +66,12 @@ impl Groups {
         }
         // Delete the regular expressions that lose their last subscriber, even if they were never resolved
         // (`maybeDeleteResolvedRegularExpressions`).
-        let subscribed: BTreeSet<_> = members.iter().filter_map(|it| draft.group.member(it)?.regex.clone()).collect();
+        let regexes: BTreeSet<_> = members.iter().filter_map(|it| draft.group.member(it)?.regex.clone()).collect();
         for member in members {
             draft.delete_member(member);
             self.cancel_member_timers(&draft.id, member);
         }
-        for regex in subscribed {
+        for regex in regexes {
             if !draft.group.regex_subscribers().contains_key(&regex) {
                 draft.delete_regex(&regex);
             }

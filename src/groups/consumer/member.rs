@@ -18,7 +18,7 @@ pub const STATIC_LEAVE: i32 = -2;
 pub struct Member {
     /// The member id.
     pub id: Arc<str>,
-    /// The member epoch: the epoch of the target assignment that the member has reached or is reconciling to.
+    /// The member epoch. It advances to the target assignment's epoch once the member has nothing left to revoke.
     pub epoch: i32,
     /// The previous member epoch. The member may still send it if a response was lost.
     pub previous_epoch: i32,

@@ -1,8 +1,8 @@
 //! Online migration between classic and consumer groups (`group.consumer.migration.policy`).
 //!
-//! The first member that uses the consumer protocol converts a classic group to a consumer group. The existing members
-//! keep using the classic protocol. When the last member that uses the consumer protocol leaves, the group is converted
-//! back.
+//! A classic group is converted to a consumer group when a member joins with the consumer protocol. The existing
+//! members keep using the classic protocol. When the last member that uses the consumer protocol leaves, the group is
+//! converted back.
 
 use std::sync::Arc;
 
@@ -107,10 +107,10 @@ impl Groups {
     /// Returns true if the group can be converted to a classic group once the `leaving` members are gone. At least one
     /// member must remain, all remaining members must be classic, and the configuration must allow it.
     pub(crate) fn may_downgrade(&self, group: &ConsumerGroup, leaving: &[MemberId]) -> bool {
-        let left = group.len() - leaving.len();
+        let remaining = group.len() - leaving.len();
         let is_classic = |id: &&MemberId| group.member(id).is_some_and(|member| member.classic.is_some());
         let classic = group.classic_members() - leaving.iter().filter(is_classic).count();
-        classic == left && left > 0 && self.allows_classic(left)
+        classic == remaining && remaining > 0 && self.allows_classic(remaining)
     }
 
     /// Returns true if the configuration allows a consumer group of this size to become a classic group.

@@ -12,8 +12,8 @@ pub type AssignedPartitions = BTreeMap<TopicId, BTreeMap<PartitionIndex, i32>>;
 
 /// Gives all partitions the same assignment epoch.
 pub fn with_epoch(partitions: &Partitions, epoch: i32) -> AssignedPartitions {
-    let with_epoch = |assigned: &BTreeSet<_>| assigned.iter().map(|partition| (*partition, epoch)).collect();
-    partitions.iter().map(|(topic, assigned)| (*topic, with_epoch(assigned))).collect()
+    let with_epoch = |indexes: &BTreeSet<_>| indexes.iter().map(|partition| (*partition, epoch)).collect();
+    partitions.iter().map(|(topic, indexes)| (*topic, with_epoch(indexes))).collect()
 }
 
 /// Removes the assignment epochs.

@@ -72,7 +72,7 @@ mod tests {
         assert_eq!(matches(r"\141\x62\x{63}", &["abc"]), ["abc"]);
         assert_eq!(matches(r"[\w-z]+", &["a-z"]), ["a-z"]);
         assert_eq!(matches(r"[\p{Greek}\pN]+|\P{Lu}z", &["12", "az", "Az"]), ["12", "az"]);
-        assert_eq!(matches("a?(?i)*b", &["a", "AAB", "aab"]), ["aab"], "`*` should repeat the `a?` before the flags");
+        assert_eq!(matches("a?(?i)*b", &["a", "AAB", "aab"]), ["aab"], "`*` should repeat `a?`, skipping `(?i)`");
         assert_eq!(matches("(?:a{1,2})?", &["a", "aa"]), ["a", "aa"]);
         assert_eq!(matches("a{1,2}(?i)?", &["a", "aaa"]), ["a"]);
     }
@@ -91,27 +91,27 @@ mod tests {
 
     #[test]
     fn error_messages_match_re2j() {
-        let wrong = |pattern| check(pattern).unwrap_err();
-        assert_eq!(wrong("["), "missing closing ]");
-        assert_eq!(wrong("(a"), "missing closing )");
-        assert_eq!(wrong("*"), "missing argument to repetition operator");
-        assert_eq!(wrong("a**"), "invalid nested repetition operator");
-        assert_eq!(wrong("a{1001}"), "invalid repeat count");
-        assert_eq!(wrong("[[:odd:]]"), "invalid character class range");
-        assert_eq!(wrong(r"\p{Odd}"), "invalid character class range");
-        assert_eq!(wrong("(?=a)"), "invalid or unsupported Perl syntax");
-        assert_eq!(wrong("{*"), "invalid nested repetition operator");
-        assert_eq!(wrong(r"\x{}"), "invalid escape sequence");
-        assert_eq!(wrong("(?P<n>a)(?P<n>b)"), "duplicate capture group name");
-        assert_eq!(wrong("(?<=a)"), "invalid named capture");
-        assert_eq!(wrong("a)"), "regexp/syntax: internal error");
-        assert_eq!(wrong("(?x)a"), "invalid or unsupported Perl syntax");
-        assert_eq!(wrong("[b-a]"), "invalid character class range");
-        assert_eq!(wrong(r"\1"), "invalid escape sequence");
-        assert_eq!(wrong(r"\u0041"), "invalid escape sequence");
-        assert_eq!(wrong("\\"), "trailing backslash at end of expression");
-        assert_eq!(wrong("((((a{100}){100}){100}){100})"), "expression is too large");
+        let error_of = |pattern| check(pattern).unwrap_err();
+        assert_eq!(error_of("["), "missing closing ]");
+        assert_eq!(error_of("(a"), "missing closing )");
+        assert_eq!(error_of("*"), "missing argument to repetition operator");
+        assert_eq!(error_of("a**"), "invalid nested repetition operator");
+        assert_eq!(error_of("a{1001}"), "invalid repeat count");
+        assert_eq!(error_of("[[:odd:]]"), "invalid character class range");
+        assert_eq!(error_of(r"\p{Odd}"), "invalid character class range");
+        assert_eq!(error_of("(?=a)"), "invalid or unsupported Perl syntax");
+        assert_eq!(error_of("{*"), "invalid nested repetition operator");
+        assert_eq!(error_of(r"\x{}"), "invalid escape sequence");
+        assert_eq!(error_of("(?P<n>a)(?P<n>b)"), "duplicate capture group name");
+        assert_eq!(error_of("(?<=a)"), "invalid named capture");
+        assert_eq!(error_of("a)"), "regexp/syntax: internal error");
+        assert_eq!(error_of("(?x)a"), "invalid or unsupported Perl syntax");
+        assert_eq!(error_of("[b-a]"), "invalid character class range");
+        assert_eq!(error_of(r"\1"), "invalid escape sequence");
+        assert_eq!(error_of(r"\u0041"), "invalid escape sequence");
+        assert_eq!(error_of("\\"), "trailing backslash at end of expression");
+        assert_eq!(error_of("((((a{100}){100}){100}){100})"), "expression is too large");
         let deep = "(".repeat(100_000) + "a" + &")".repeat(100_000);
-        assert_eq!(wrong(&deep), "expression nests too deeply");
+        assert_eq!(error_of(&deep), "expression nests too deeply");
     }
 }

@@ -8,7 +8,7 @@
 //!   subscribes to;
 //! - to `UnreleasedPartitions`: nothing is left to revoke, but other members still own some partitions of the target;
 //! - to `Stable`: the member has its whole target;
-//! - from `Unknown`: the member has to rejoin, unless it owns no partitions.
+//! - from `Unknown` (written by a later version of Kafka): the member has to rejoin, unless it owns no partitions.
 
 use model::{PartitionIndex, TopicId};
 
@@ -55,15 +55,15 @@ pub fn reconcile(member: &Member, input: &ReconcileInput<'_>) -> Result<Member, 
     }
 }
 
-/// Returns true if the member still owns any of `assigned`, or did not report which partitions it owns.
-fn owns_any(owned: Option<&Partitions>, assigned: &AssignedPartitions) -> bool {
+/// Returns true if the member still owns any of `revoking`, or did not report which partitions it owns.
+fn owns_any(owned: Option<&Partitions>, revoking: &AssignedPartitions) -> bool {
     owned.is_none_or(|owned| {
-        let both = |(topic, partitions): (_, &std::collections::BTreeSet<_>)| {
-            assigned
+        let overlaps = |(topic, partitions): (_, &std::collections::BTreeSet<_>)| {
+            revoking
                 .get(topic)
-                .is_some_and(|assigned| partitions.iter().any(|partition| assigned.contains_key(partition)))
+                .is_some_and(|revoking| partitions.iter().any(|partition| revoking.contains_key(partition)))
         };
-        owned.iter().any(both)
+        owned.iter().any(overlaps)
     })
 }
 
@@ -72,12 +72,12 @@ fn owns_any(owned: Option<&Partitions>, assigned: &AssignedPartitions) -> bool {
 fn revoke_unsubscribed(member: &Member, input: &ReconcileInput<'_>) -> Member {
     let mut next = member.clone();
     let kept = |topic: &TopicId| input.subscribes && (input.subscribes_to)(*topic);
-    let gone: Vec<_> = member.assigned.keys().filter(|topic| !kept(topic)).copied().collect();
-    if gone.is_empty() && (input.subscribes || !member.revoking.is_empty()) {
+    let unsubscribed: Vec<_> = member.assigned.keys().filter(|topic| !kept(topic)).copied().collect();
+    if unsubscribed.is_empty() && (input.subscribes || !member.revoking.is_empty()) {
         return next;
     }
     let mut revoking = member.revoking.clone();
-    for topic in gone {
+    for topic in unsubscribed {
         let partitions = next.assigned.remove(&topic).unwrap_or_default();
         revoking.entry(topic).or_default().extend(partitions);
     }
@@ -117,8 +117,8 @@ fn next(member: &Member, input: &ReconcileInput<'_>) -> Member {
             }
             // Assign the partition only if no other member owns it. `is_owned` is also true for a partition that this
             // member itself was revoking, so check for that case first.
-            let own = member.revoking.get(topic).is_some_and(|assigned| assigned.contains_key(partition));
-            if own || !(input.is_owned)(*topic, *partition) {
+            let was_revoking = member.revoking.get(topic).is_some_and(|revoking| revoking.contains_key(partition));
+            if was_revoking || !(input.is_owned)(*topic, *partition) {
                 kept.entry(*topic).or_default().insert(*partition, input.epoch);
             } else {
                 unreleased = true;

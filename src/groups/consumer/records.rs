@@ -34,7 +34,8 @@ impl Draft {
         Self { id: id.into(), group, records: vec![], topics_checked: false, events: vec![] }
     }
 
-    /// Queues an event for the group's history. It is dropped unless the draft is written.
+    /// Queues an event for the group's history. The event is dropped unless the draft is passed to `Decision::write`.
+    /// `member` holds the member id, the `client.id` and the address.
     pub(crate) fn explain(&mut self, member: [&str; 3], reason: &str) {
         self.events.push(event(member, reason));
     }

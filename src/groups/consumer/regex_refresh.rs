@@ -1,5 +1,5 @@
-//! Resolution of regular expressions to topics. Matching can be slow, so it runs outside the coordinator, and the
-//! result comes back as an event (`GroupMetadataManager.refreshRegularExpressions`).
+//! Finds the topics that match a group's regex subscriptions. Matching can be slow, so it runs outside the coordinator,
+//! and the result comes back as an event (`GroupMetadataManager.refreshRegularExpressions`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

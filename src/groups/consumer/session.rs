@@ -27,7 +27,7 @@ impl Groups {
         }
     }
 
-    /// Writes the draft's records, unless the offsets topic would reject a batch of this size.
+    /// Writes the draft's records. Fails with UNKNOWN_SERVER_ERROR if they are too large for the offsets topic.
     pub(crate) fn close_draft(&mut self, now: Timestamp, draft: Draft, out: &mut Decision) -> Result<(), ApiError> {
         const PER_RECORD: usize = 32;
         let bytes = |record: &Record| record.encoded_len().ok().map(|bytes| PER_RECORD + bytes);
@@ -113,9 +113,9 @@ impl Groups {
     /// Starts the member timers that are not running yet. Called after the group is loaded, and after the log rejects
     /// an append.
     pub(crate) fn load_consumer_group(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup) {
-        let session = now.plus_ms(self.session_timeout_ms(id).into());
+        let session_deadline = now.plus_ms(self.session_timeout_ms(id).into());
         for member in group.members() {
-            self.timers.set_if_absent(id, Timer::Session(member.id.clone()), session);
+            self.timers.set_if_absent(id, Timer::Session(member.id.clone()), session_deadline);
             if member.state == MemberState::UnrevokedPartitions {
                 let at = now.plus_ms(member.rebalance_timeout_ms.into());
                 self.timers.set_if_absent(id, Timer::Revocation(member.id.clone()), at);

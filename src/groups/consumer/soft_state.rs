@@ -62,7 +62,7 @@ impl SoftState {
         self.refreshing_regexes.contains(group)
     }
 
-    /// Drops the state of all groups that are no longer consumer groups.
+    /// Drops the `checked_topics` entries of groups that are no longer consumer groups.
     pub(crate) fn retain_consumer_groups(&mut self, state: &State) {
         self.checked_topics.retain(|id, _| matches!(state.group(id), Some(Group::Consumer(_))));
     }

@@ -19,16 +19,17 @@ const REFRESH_AT_MOST_EVERY_MS: i64 = 10_000;
 pub(crate) struct RegexChange {
     /// True if the member's regular expression has changed.
     pub changed: bool,
-    /// True if the topics of the new expression are known, so that a new target assignment can be computed at once.
+    /// True if the topics of the new expression are known, or the member has dropped its expression. A new target
+    /// assignment can then be computed at once.
     pub resolved: bool,
     /// True if the group's expressions must be refreshed now.
     pub refresh: bool,
 }
 
 impl Groups {
-    /// Updates the group for a member's new regular expression (`maybeUpdateRegularExpressions`). `before` is the group
-    /// without the member's changes; `draft` includes them. The wall-clock time `wall` is used to decide whether a
-    /// refresh is due.
+    /// Updates the group for a member's new regular expression (`maybeUpdateRegularExpressions`). `old` and `before`
+    /// are the member and the group before the request; `new` and `draft` include the request's changes. The wall-clock
+    /// time `wall` is used to decide whether a refresh is due.
     ///
     /// # Errors
     /// INVALID_REGULAR_EXPRESSION if the member's new expression is invalid.
@@ -62,31 +63,37 @@ impl Groups {
         Ok(change)
     }
 
-    fn must_refresh_regexes(&self, wall: Timestamp, before: &ConsumerGroup, draft: &Draft, brings_new: bool) -> bool {
-        if self.consumer.is_refreshing_regexes(&draft.id) || !brings_new && before.regex_subscribers().is_empty() {
+    fn must_refresh_regexes(
+        &self,
+        wall: Timestamp,
+        before: &ConsumerGroup,
+        draft: &Draft,
+        has_new_regex: bool,
+    ) -> bool {
+        if self.consumer.is_refreshing_regexes(&draft.id) || !has_new_regex && before.regex_subscribers().is_empty() {
             return false;
         }
         let subscribed = draft.group.regex_subscribers();
         let Some((_, last)) = before.resolved_regexes().next() else { return !subscribed.is_empty() };
-        // Skip the refresh if the last one was recent. If clock skew puts the last one in the future, `passed` is
+        // Skip the refresh if the last one was recent. If clock skew puts the last one in the future, `elapsed_ms` is
         // negative and the refresh counts as due.
-        let passed = wall.ms_since(last.at);
-        if (0..=REFRESH_AT_MOST_EVERY_MS).contains(&passed) {
+        let elapsed_ms = wall.ms_since(last.at);
+        if (0..=REFRESH_AT_MOST_EVERY_MS).contains(&elapsed_ms) {
             return false;
         }
-        let due = brings_new
+        let due = has_new_regex
             || subscribed.size() != before.resolved_regexes().count()
             || last.version < self.consumer.newest_topic_version
-            || !(0..=i64::from(self.settings.consumer.regex_refresh_interval_ms)).contains(&passed);
+            || !(0..=i64::from(self.settings.consumer.regex_refresh_interval_ms)).contains(&elapsed_ms);
         due && !subscribed.is_empty()
     }
 
     /// Adds a member's join or changed subscription to the group's history. `old` and `before` are the member and the
-    /// group before the request. `given` is the reason that the client gave for joining (KIP-800).
+    /// group before the request. `client_reason` is the reason that the client gave for joining (KIP-800).
     pub(crate) fn explain_subscription(
         before: &ConsumerGroup,
         (old, new): (&Member, &Member),
-        given: Option<&str>,
+        client_reason: Option<&str>,
         draft: &mut Draft,
     ) {
         let is_new = before.member(&new.id).is_none();
@@ -102,7 +109,7 @@ impl Groups {
             Some(regex) => format!("{reason} with the regular expression {regex}"),
             None => reason.to_owned(),
         };
-        draft.events.push(with_topics(event(new.names(), &with_reason(&reason, given)), &*new.topics));
+        draft.events.push(with_topics(event(new.names(), &with_reason(&reason, client_reason)), &*new.topics));
     }
 
     /// Bumps the group epoch if `force` is true or the metadata hash has changed.

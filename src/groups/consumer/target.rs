@@ -16,8 +16,8 @@ impl Groups {
     /// Computes the target assignment if there is none for the group epoch. The assignor runs at most once per
     /// `group.consumer.assignment.interval.ms` (KIP-1263), so a burst of joins does not run it for every member.
     ///
-    /// The wall-clock time `wall` is stored as the assignment timestamp. The previous timestamp may come from another
-    /// coordinator's clock, and is ignored if it is in the future.
+    /// The wall-clock time `wall` is stored as the assignment timestamp, which starts the next interval. If the stored
+    /// timestamp is in the future (it may come from another coordinator's clock), the interval counts as passed.
     pub(crate) fn update_target(&self, wall: Timestamp, draft: &mut Draft) {
         let group = &draft.group;
         if !self.is_target_due(wall, &draft.id, group) {
@@ -35,8 +35,8 @@ impl Groups {
         let interval = interval.or(self.cluster.consumer_assignment_interval_ms);
         let interval = interval.unwrap_or(self.settings.consumer.assignment_interval_ms);
         let is_recent = (0..i64::from(interval)).contains(&wall.ms_since(group.assigned_at));
-        let due = group.assigned_at.0 == 0 || !is_recent;
-        group.assignment_epoch < group.epoch && due
+        let interval_has_passed = group.assigned_at.0 == 0 || !is_recent;
+        group.assignment_epoch < group.epoch && interval_has_passed
     }
 
     /// The assignor to use if no member names one: the first of `group.consumer.assignors`.
@@ -53,14 +53,14 @@ fn spec(group: &ConsumerGroup, cluster: &ClusterView) -> GroupSpec {
         counts.insert(topic.id, topic.partitions());
     }
     // Cache the topic ids per subscription: most members have the same one.
-    let mut known = BTreeMap::<(Arc<BTreeSet<TopicName>>, Option<Arc<str>>), Arc<BTreeSet<TopicId>>>::new();
+    let mut cache = BTreeMap::<(Arc<BTreeSet<TopicName>>, Option<Arc<str>>), Arc<BTreeSet<TopicId>>>::new();
     let mut members = BTreeMap::new();
     for member in group.members() {
         let ids = || {
             let topics = subscription(group, member).filter_map(|name| cluster.topic(name));
             Arc::new(topics.map(|topic| topic.id).collect())
         };
-        let topics = known.entry((member.topics.clone(), member.regex.clone())).or_insert_with(ids).clone();
+        let topics = cache.entry((member.topics.clone(), member.regex.clone())).or_insert_with(ids).clone();
         let subscriber = Subscriber { instance: member.instance.clone(), topics, current: group.target(&member.id) };
         members.insert(member.id.clone(), subscriber);
     }

@@ -107,8 +107,8 @@ fn join(member: &str, topics: &[&str]) -> ConsumerGroupHeartbeat {
     ConsumerGroupHeartbeat { rebalance_timeout_ms: 9_000, topics: Some(topics), ..beat(member, 0, owned) }
 }
 
-fn count(beat: &ConsumerGroupHeartbeatResult) -> usize {
-    beat.assignment.iter().flat_map(|it| it.values()).map(|it| it.len()).sum()
+fn count(response: &ConsumerGroupHeartbeatResult) -> usize {
+    response.assignment.iter().flat_map(|it| it.values()).map(|it| it.len()).sum()
 }
 
 #[test]
@@ -134,24 +134,25 @@ fn a_second_member_waits_until_the_first_has_revoked_partitions() {
 #[test]
 fn a_static_member_that_rejoins_keeps_its_assignment() {
     let mut kit = Kit::new();
-    let named = |beat| ConsumerGroupHeartbeat { instance: Some("i".into()), ..beat };
-    let first = kit.beat(named(join("m1", &["a"]))).unwrap();
-    assert_eq!(kit.beat(named(join("m2", &["a"]))).unwrap_err().code, ErrorCode::UnreleasedInstanceId);
-    let again = kit.beat(named(join("m1", &["a"]))).unwrap();
+    let as_static = |beat| ConsumerGroupHeartbeat { instance: Some("i".into()), ..beat };
+    let first = kit.beat(as_static(join("m1", &["a"]))).unwrap();
+    assert_eq!(kit.beat(as_static(join("m2", &["a"]))).unwrap_err().code, ErrorCode::UnreleasedInstanceId);
+    let again = kit.beat(as_static(join("m1", &["a"]))).unwrap();
     assert_eq!(again, first, "a retried join should get the same response");
-    kit.beat(named(beat("m1", -2, None))).unwrap();
-    let second = kit.beat(named(join("m2", &["a"]))).unwrap();
+    kit.beat(as_static(beat("m1", -2, None))).unwrap();
+    let second = kit.beat(as_static(join("m2", &["a"]))).unwrap();
     assert_eq!((second.epoch, second.assignment), (first.epoch, first.assignment));
-    assert_eq!(kit.beat(named(beat("m1", 2, None))).unwrap_err().code, ErrorCode::FencedInstanceId);
+    assert_eq!(kit.beat(as_static(beat("m1", 2, None))).unwrap_err().code, ErrorCode::FencedInstanceId);
 }
 
 #[test]
 fn a_regex_is_resolved_after_the_heartbeat_that_contains_it() {
     let mut kit = Kit::new();
-    let with = |regex: &str| ConsumerGroupHeartbeat { topics: None, regex: Some(regex.into()), ..join("m1", &[]) };
-    assert_eq!(kit.beat(with("[")).unwrap_err().code, ErrorCode::InvalidRegularExpression);
+    let join_with_regex =
+        |regex: &str| ConsumerGroupHeartbeat { topics: None, regex: Some(regex.into()), ..join("m1", &[]) };
+    assert_eq!(kit.beat(join_with_regex("[")).unwrap_err().code, ErrorCode::InvalidRegularExpression);
     assert!(kit.group().is_none(), "a rejected heartbeat should write no records");
-    let joined = kit.beat(with("a|b")).unwrap();
+    let joined = kit.beat(join_with_regex("a|b")).unwrap();
     assert_eq!((joined.epoch, count(&joined)), (1, 0));
     assert_eq!(count(&kit.beat(beat("m1", 1, None)).unwrap()), 6);
 }
@@ -245,11 +246,11 @@ fn the_history_shows_departures_session_timeouts_and_subscription_changes() {
 fn a_static_member_can_return_to_a_full_group() {
     let consumer = ConsumerSettings { max_size: 1, ..ConsumerSettings::default() };
     let mut kit = Kit::with(Settings { consumer, ..Settings::default() });
-    let named = |instance: &str, beat| ConsumerGroupHeartbeat { instance: Some(instance.into()), ..beat };
-    kit.beat(named("i", join("m1", &["a"]))).unwrap();
-    kit.beat(named("i", beat("m1", -2, None))).unwrap();
-    assert_eq!(kit.beat(named("j", join("m2", &["a"]))).unwrap_err().code, ErrorCode::GroupMaxSizeReached);
-    assert_eq!(count(&kit.beat(named("i", join("m2", &["a"]))).unwrap()), 4);
+    let as_static = |instance: &str, beat| ConsumerGroupHeartbeat { instance: Some(instance.into()), ..beat };
+    kit.beat(as_static("i", join("m1", &["a"]))).unwrap();
+    kit.beat(as_static("i", beat("m1", -2, None))).unwrap();
+    assert_eq!(kit.beat(as_static("j", join("m2", &["a"]))).unwrap_err().code, ErrorCode::GroupMaxSizeReached);
+    assert_eq!(count(&kit.beat(as_static("i", join("m2", &["a"]))).unwrap()), 4);
 }
 
 #[test]

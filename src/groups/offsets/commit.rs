@@ -37,13 +37,14 @@ impl Groups {
             transactional: false,
             knows_epochs: request.knows_epochs,
         };
-        let missing = if request.knows_epochs { ErrorCode::GroupIdNotFound } else { ErrorCode::IllegalGeneration };
-        let validator = self.validate_commit(state, &request.group, &committer, missing)?;
+        let unknown_group_error =
+            if request.knows_epochs { ErrorCode::GroupIdNotFound } else { ErrorCode::IllegalGeneration };
+        let validator = self.validate_commit(state, &request.group, &committer, unknown_group_error)?;
         self.check_partitions(&validator, &request.topics)?;
         self.on_member_commit(now, &request.group, &request.member, out);
         let expires_at = request.retention_ms.map(|retention| Timestamp(out.wall.0.saturating_add(retention)));
-        let committed_at = (out.wall, expires_at);
-        self.write_offsets(&request.group, request.topics, committed_at, out, Record::OffsetCommit)
+        let timestamps = (out.wall, expires_at);
+        self.write_offsets(&request.group, request.topics, timestamps, out, Record::OffsetCommit)
     }
 
     pub(crate) fn txn_offset_commit(
@@ -63,29 +64,29 @@ impl Groups {
             knows_epochs: true,
         };
         // TxnOffsetCommit cannot return STALE_MEMBER_EPOCH, so report that error as ILLEGAL_GENERATION.
-        let stale = |error| if error == ErrorCode::StaleMemberEpoch { ErrorCode::IllegalGeneration } else { error };
+        let map_stale = |error| if error == ErrorCode::StaleMemberEpoch { ErrorCode::IllegalGeneration } else { error };
         let validator =
-            self.validate_commit(state, &request.group, &committer, ErrorCode::IllegalGeneration).map_err(stale)?;
-        self.check_partitions(&validator, &request.topics).map_err(stale)?;
+            self.validate_commit(state, &request.group, &committer, ErrorCode::IllegalGeneration).map_err(map_stale)?;
+        self.check_partitions(&validator, &request.topics).map_err(map_stale)?;
         let producer = request.producer;
-        let committed_at = (out.wall, None);
-        self.write_offsets(&request.group, request.topics, committed_at, out, |key, value| {
+        let timestamps = (out.wall, None);
+        self.write_offsets(&request.group, request.topics, timestamps, out, |key, value| {
             Record::TxnOffsetCommit(producer, key, value.unwrap_or_default())
         })
     }
 
     /// Validates the committer. If the group does not exist, a commit without a generation is allowed and creates a
-    /// simple group (one that only stores offsets). A commit with a generation fails with the error code `missing`.
+    /// simple group (one that only stores offsets). A commit with a generation fails with `unknown_group_error`.
     fn validate_commit(
         &self,
         state: &State,
         group: &str,
         committer: &Committer<'_>,
-        missing: ErrorCode,
+        unknown_group_error: ErrorCode,
     ) -> Result<CommitValidator, ErrorCode> {
         match state.group(group) {
             None if committer.generation < 0 => check_classic(None, committer).map(|()| CommitValidator::All),
-            None => Err(missing),
+            None => Err(unknown_group_error),
             Some(Group::Classic(_)) => {
                 check_classic(self.classic_group(group), committer).map(|()| CommitValidator::All)
             }
@@ -106,8 +107,8 @@ impl Groups {
             return Ok(());
         }
         for topic in topics {
-            let known = || self.cluster.topic(&topic.name).map(|topic| topic.id).unwrap_or_default();
-            let id = if topic.id.is_zero() { known() } else { topic.id };
+            let id_by_name = || self.cluster.topic(&topic.name).map(|topic| topic.id).unwrap_or_default();
+            let id = if topic.id.is_zero() { id_by_name() } else { topic.id };
             for partition in &topic.partitions {
                 if !partition.metadata.as_ref().is_some_and(|text| self.is_too_long(text)) {
                     validator.check(id, partition.index)?;
@@ -131,12 +132,16 @@ impl Groups {
         }
         let mut rejected = Vec::new();
         out.records.reserve_exact(topics.iter().map(|topic| topic.partitions.len()).sum());
-        for (at, topic) in topics.into_iter().enumerate() {
-            for (partition, CommitPartition { index, offset, leader_epoch, metadata }) in
+        for (topic_position, topic) in topics.into_iter().enumerate() {
+            for (partition_position, CommitPartition { index, offset, leader_epoch, metadata }) in
                 topic.partitions.into_iter().enumerate()
             {
                 if metadata.as_ref().is_some_and(|text| self.is_too_long(text)) {
-                    rejected.push(RejectedOffset { topic: at, partition, error: ErrorCode::OffsetMetadataTooLarge });
+                    rejected.push(RejectedOffset {
+                        topic: topic_position,
+                        partition: partition_position,
+                        error: ErrorCode::OffsetMetadataTooLarge,
+                    });
                     continue;
                 }
                 // List all fields explicitly: `..Default::default()` would allocate a topic name only to drop it.
@@ -180,8 +185,8 @@ impl Groups {
     /// Returns true if a metadata string does not fit in a record or exceeds `offset.metadata.max.bytes`. As in Kafka,
     /// that setting counts UTF-16 code units.
     fn is_too_long(&self, text: &str) -> bool {
-        let most = usize::try_from(self.settings.offset_metadata_max_bytes).unwrap_or_default();
-        text.len() > MAX_STRING_LEN || (text.len() > most && text.encode_utf16().count() > most)
+        let limit = usize::try_from(self.settings.offset_metadata_max_bytes).unwrap_or_default();
+        text.len() > MAX_STRING_LEN || (text.len() > limit && text.encode_utf16().count() > limit)
     }
 }
 

@@ -10,8 +10,8 @@ use crate::records::OffsetCommitKey;
 use crate::{Decision, Group, Groups, OffsetDelete, Record, State, TopicErrors};
 
 impl Groups {
-    /// Deletes offsets of topics that the group does not subscribe to. A classic group whose protocol type is not
-    /// `consumer` must be empty.
+    /// Deletes offsets of topics that the group does not subscribe to. Fails for a non-empty classic group whose
+    /// protocol type is not `consumer`.
     pub(crate) fn offset_delete(
         &self,
         state: &State,

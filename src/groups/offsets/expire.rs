@@ -13,7 +13,7 @@ use crate::{ClusterView, Decision, Group, GroupId, Groups, State};
 /// The time from which an offset's retention counts (`OffsetExpirationCondition`).
 #[derive(Clone, Copy)]
 enum ExpirationBase {
-    /// The time of its commit.
+    /// The time at which the offset was committed.
     Commit,
     /// The time at which the group became empty.
     Empty(Timestamp),
@@ -34,21 +34,21 @@ impl Groups {
     fn expire_offsets(&self, state: &State, now: Timestamp, id: &GroupId, group: &Group, out: &mut Decision) -> bool {
         let Some(topics) = state.offsets.of_group(id) else { return !state.offsets.has_open(id) };
         let Some(base) = self.expiration_base(id, group) else { return false };
-        let mut all = true;
+        let mut all_expired = true;
         for (topic, partitions) in topics {
             if self.is_subscribed(id, group, topic) {
-                all = false;
+                all_expired = false;
                 continue;
             }
             for (partition, committed) in partitions {
                 if self.is_expired(committed, base, now) && !state.offsets.is_unstable(id, topic, *partition) {
                     out.records.push(tombstone(id, topic, *partition));
                 } else {
-                    all = false;
+                    all_expired = false;
                 }
             }
         }
-        all && !state.offsets.has_open(id)
+        all_expired && !state.offsets.has_open(id)
     }
 
     /// Returns true if the offset's retention has passed (`OffsetExpirationConditionImpl`).
@@ -68,7 +68,7 @@ impl Groups {
     /// offsets do not expire in the group's current state (`ClassicGroup.offsetExpirationCondition`).
     fn expiration_base(&self, id: &GroupId, group: &Group) -> Option<ExpirationBase> {
         let Group::Classic(saved) = group else { return Some(ExpirationBase::Commit) };
-        let (state, simple, since) = match self.classic_group(id) {
+        let (state, is_simple_group, since) = match self.classic_group(id) {
             None => {
                 let since = Some(saved.current_state_timestamp).filter(|it| it.0 != -1);
                 (GroupState::Empty, saved.protocol_type.is_empty(), since)
@@ -76,7 +76,7 @@ impl Groups {
             Some(classic) => (classic.state, classic.protocol_type.is_none(), classic.state_since),
         };
         match state {
-            _ if simple => Some(ExpirationBase::Commit),
+            _ if is_simple_group => Some(ExpirationBase::Commit),
             GroupState::Empty => Some(since.map_or(ExpirationBase::Commit, ExpirationBase::Empty)),
             GroupState::Stable => self
                 .classic_group(id)
@@ -87,8 +87,8 @@ impl Groups {
     }
 }
 
-/// Deletes the offsets of deleted topics, including pending ones of open transactions. Keeps the offsets of a recreated
-/// topic (same name, different topic id).
+/// Deletes the offsets of the topics in `deleted`, including offsets without a topic id and pending offsets of open
+/// transactions. Keeps the offsets of a recreated topic (same name, different topic id).
 pub(crate) fn delete_topic_offsets(state: &State, deleted: &[(TopicName, TopicId)], out: &mut Decision) {
     let pending = state.offsets.pending.values().flat_map(|groups| groups.iter());
     for (group, topics) in state.offsets.committed.iter().chain(pending) {
@@ -102,8 +102,8 @@ pub(crate) fn delete_topic_offsets(state: &State, deleted: &[(TopicName, TopicId
     }
 }
 
-/// Deletes the offsets of topics that are known to be deleted. Keeps offsets without a topic id, because they may
-/// belong to a recreated topic. Also keeps offsets that an open transaction is about to replace.
+/// Deletes leftover offsets of topics that `cluster` lists as recently deleted. Keeps offsets without a topic id,
+/// because they may belong to a recreated topic. Also keeps offsets that an open transaction is about to replace.
 pub(crate) fn delete_orphaned_offsets(state: &State, cluster: &ClusterView, out: &mut Decision) {
     let deleted: BTreeSet<TopicId> = cluster.deleted_topics().collect();
     if deleted.is_empty() {

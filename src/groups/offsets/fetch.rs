@@ -27,9 +27,9 @@ impl Groups {
                 metadata: committed.metadata.to_string(),
             }
         };
-        let all = state.offsets.of_group(&request.group);
+        let group_offsets = state.offsets.of_group(&request.group);
         let Some(wanted) = &request.topics else {
-            let topics = all.into_iter().flat_map(|topics| topics.iter());
+            let topics = group_offsets.into_iter().flat_map(|topics| topics.iter());
             let topic = |(name, partitions): (&TopicName, &super::Map<PartitionIndex, CommittedOffset>)| FetchedTopic {
                 name: name.clone(),
                 id: Uuid::ZERO,
@@ -38,7 +38,7 @@ impl Groups {
             return Ok(topics.map(topic).collect());
         };
         let topics = wanted.iter().map(|topic| {
-            let committed = all.and_then(|topics| topics.get(&topic.name));
+            let committed = group_offsets.and_then(|topics| topics.get(&topic.name));
             let partition = |index: &PartitionIndex| {
                 let committed = committed.and_then(|it| it.get(index));
                 fetched(&topic.name, *index, committed.filter(|it| is_same_topic(it.topic_id, topic.id)))

@@ -16,7 +16,7 @@ schema! {
         metadata_hash: i64, 0+, tag 0;
     }
 
-    /// The topics of a consumer group. Kafka 4.1 and later write only tombstones for this key.
+    /// The key of a consumer group's subscribed topics. Kafka 4.1 and later write only tombstones for this key.
     message ConsumerGroupPartitionMetadataKey key 4, versions 0-0 {
         group_id: String, 0-0;
     }

@@ -4,14 +4,14 @@ use model::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicName};
 use wire::schema;
 
 schema! {
-    /// The key of a committed offset before Kafka 0.9.
+    /// The key of a committed offset, in the format used before Kafka 0.9.
     message LegacyOffsetCommitKey key 0, versions 0-0 {
         group: String, 0-0;
         topic: TopicName, 0-0, default "".into();
         partition: PartitionIndex, 0-0;
     }
 
-    /// A committed offset before Kafka 0.9.
+    /// A committed offset, in the format used before Kafka 0.9.
     message LegacyOffsetCommitValue key 0, versions 0-0 {
         offset: Offset, 0-0;
         metadata: String, 0-0;

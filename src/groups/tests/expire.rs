@@ -101,7 +101,7 @@ fn offsets_of_a_stable_connect_group_do_not_expire() {
 }
 
 #[test]
-fn an_old_client_sets_the_retention_of_its_offsets() {
+fn the_retention_time_in_a_commit_overrides_the_default() {
     let mut script = script();
     commit(&mut script, OffsetCommit { retention_ms: Some(DAY), ..committing("t", 5) });
     at(&mut script, DAY - 1);
@@ -139,6 +139,7 @@ fn an_empty_group_without_offsets_is_deleted_by_the_next_expiration_check() {
     .assert_eq(&transcript(&mut script));
 }
 
+/// Returns a commit request for `topic`, with the topic id `uuid(n)`.
 fn with_id(topic: &str, n: u8) -> OffsetCommit {
     let mut request = committing(topic, 5);
     request.topics[0].id = uuid(n);
@@ -162,10 +163,10 @@ fn a_new_coordinator_deletes_offsets_of_deleted_topics() {
     commit(&mut script, OffsetCommit { group: "created again".into(), ..with_id("u", 4) });
     commit(&mut script, OffsetCommit { group: "newer than the view".into(), ..with_id("t", 5) });
     commit(&mut script, OffsetCommit { group: "without topic id".into(), ..committing("t", 5) });
-    let mut next = take_over(&script, Settings::default());
-    next.event("cluster view", Event::ClusterView(view.into()));
-    next.event("delete orphaned offsets", Event::DeleteOrphanedOffsets);
-    next.event("expire", Event::Expire);
+    let mut new_coordinator = take_over(&script, Settings::default());
+    new_coordinator.event("cluster view", Event::ClusterView(view.into()));
+    new_coordinator.event("delete orphaned offsets", Event::DeleteOrphanedOffsets);
+    new_coordinator.event("expire", Event::Expire);
     expect![[r#"
         > cluster view
         > delete orphaned offsets
@@ -173,7 +174,7 @@ fn a_new_coordinator_deletes_offsets_of_deleted_topics() {
         + OffsetCommitKey { group: "g", topic: "u" } = tombstone
         > expire
     "#]]
-    .assert_eq(&transcript(&mut next));
+    .assert_eq(&transcript(&mut new_coordinator));
 }
 
 #[test]

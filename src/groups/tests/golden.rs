@@ -227,15 +227,15 @@ fn written(record: &Record) -> (Vec<u8>, Option<Vec<u8>>) {
 #[test]
 fn records_are_encoded_as_in_kafka() {
     for (record, key, value) in samples() {
-        let (ours, our_value) = written(&record);
-        assert_eq!((hex(&ours), our_value.map(|it| hex(&it)).as_deref()), (key.to_owned(), value), "{record:?}");
+        let (our_key, our_value) = written(&record);
+        assert_eq!((hex(&our_key), our_value.map(|it| hex(&it)).as_deref()), (key.to_owned(), value), "{record:?}");
         let read = Record::decode(&bytes(key), value.map(bytes).as_deref()).unwrap();
         assert_eq!(read, Some(record));
     }
 }
 
 #[test]
-fn only_version_1_has_an_expiry_timestamp() {
+fn an_offset_commit_with_an_expiry_timestamp_is_encoded_as_version_1() {
     let value = OffsetCommitValue { expire_timestamp: Timestamp(2000), ..commit() };
     let (key, bytes) = written(&Record::OffsetCommit(commit_key(), Some(value.clone())));
     let bytes = bytes.unwrap();
@@ -251,13 +251,13 @@ fn records_of_old_versions_are_decoded() {
     let read = Record::decode(&bytes("000000016700017400000002"), Some(&bytes(legacy))).unwrap();
     assert_eq!(read, Some(Record::OffsetCommit(commit_key(), Some(expected))));
 
-    let group0 = "00000008636f6e73756d657200000007000572616e676500026d310000000100026d31000163000a2f3132372e302e302e310000afc80000000201020000000103";
+    let group_v0 = "00000008636f6e73756d657200000007000572616e676500026d310000000100026d31000163000a2f3132372e302e302e310000afc80000000201020000000103";
     let mut expected = group();
     expected.current_state_timestamp = Timestamp(-1);
     expected.members[0].rebalance_timeout = -1;
     expected.members[0].group_instance_id = None;
     let Some(Record::GroupMetadata(_, Some(read))) =
-        Record::decode(&bytes("0002000167"), Some(&bytes(group0))).unwrap()
+        Record::decode(&bytes("0002000167"), Some(&bytes(group_v0))).unwrap()
     else {
         panic!("the version 0 record did not decode as GroupMetadata with a value")
     };
@@ -308,7 +308,7 @@ fn absent_classic_member_metadata_is_encoded_as_an_explicit_null() {
     let key = ConsumerGroupMemberMetadataKey::default();
     let record = Record::ConsumerGroupMemberMetadata(key, Some(member));
     let (key, value) = written(&record);
-    let expected: String = value.iter().flat_map(|it| it.iter()).map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(expected, "00000101026302680101ffffffff0101000100");
+    let actual: String = value.iter().flat_map(|it| it.iter()).map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(actual, "00000101026302680101ffffffff0101000100");
     assert_eq!(Record::decode(&key, value.as_deref()).unwrap(), Some(record));
 }

@@ -49,12 +49,12 @@ fn the_history_omits_the_reason_for_a_rejoin_after_member_id_required() {
 
 #[test]
 fn a_new_coordinator_reports_that_earlier_events_are_unknown() {
-    let mut next = take_over(&stable(&["a"]), Settings::default());
-    next.event("", Event::Loaded);
+    let mut new_coordinator = take_over(&stable(&["a"]), Settings::default());
+    new_coordinator.event("", Event::Loaded);
     expect![[r#"
         6000  this broker became the coordinator of the group; earlier events are not known
     "#]]
-    .assert_eq(&history(&next));
+    .assert_eq(&history(&new_coordinator));
 }
 
 #[test]
@@ -76,10 +76,10 @@ fn clients_cannot_fill_the_memory_with_events() {
         join(&mut script, client, JoinGroup { group: format!("{long}{client}"), ..request });
         script.text();
     }
-    let group = |client: usize| script.shard.machine().history.of(&format!("{long}{client}"));
-    assert_eq!(group(199).len(), 2);
-    assert!(group(199).iter().all(|event| event.reason.len() + event.client_id.len() <= 800));
-    assert!(group(0).len() == 1 && group(0)[0].reason.contains("dropped"), "{:?}", group(0));
+    let events_of = |client: usize| script.shard.machine().history.of(&format!("{long}{client}"));
+    assert_eq!(events_of(199).len(), 2);
+    assert!(events_of(199).iter().all(|event| event.reason.len() + event.client_id.len() <= 800));
+    assert!(events_of(0).len() == 1 && events_of(0)[0].reason.contains("dropped"), "{:?}", events_of(0));
 }
 
 #[test]

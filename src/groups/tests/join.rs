@@ -26,9 +26,9 @@ fn the_initial_rebalance_waits_for_more_members() {
 #[test]
 fn the_initial_rebalance_delay_is_capped_by_the_rebalance_timeout() {
     let mut script = script();
-    let hasty = |name| JoinGroup { rebalance_timeout_ms: 7_000, ..joining(name) };
+    let with_short_timeout = |name| JoinGroup { rebalance_timeout_ms: 7_000, ..joining(name) };
     for (client, name) in [(1, "a"), (2, "b"), (3, "c"), (4, "d")] {
-        join(&mut script, client, hasty(name));
+        join(&mut script, client, with_short_timeout(name));
         pass(&mut script, 2_000);
     }
     expect![[r#"
@@ -50,10 +50,10 @@ fn the_initial_rebalance_delay_is_capped_by_the_rebalance_timeout() {
 #[test]
 fn a_new_member_rejoins_with_the_member_id_it_received() {
     let mut script = script();
-    let known = |name| JoinGroup { requires_known_member: true, ..joining(name) };
-    join(&mut script, 1, known("a"));
+    let requiring_member_id = |name| JoinGroup { requires_known_member: true, ..joining(name) };
+    join(&mut script, 1, requiring_member_id("a"));
     join(&mut script, 1, rejoining("a"));
-    join(&mut script, 2, known("b"));
+    join(&mut script, 2, requiring_member_id("b"));
     pass(&mut script, 9_999);
     expect![[r#"
         > a joins
@@ -149,13 +149,13 @@ fn a_member_needs_the_groups_protocol_type_and_a_common_protocol() {
 #[test]
 fn the_protocol_with_most_votes_wins() {
     let mut script = script();
-    let able = |name, protocols: &[&str]| JoinGroup {
+    let with_protocols = |name, protocols: &[&str]| JoinGroup {
         protocols: protocols.iter().map(|name| protocol(name)).collect(),
         ..joining(name)
     };
-    join(&mut script, 1, able("a", &["range", "sticky", "only-a"]));
-    join(&mut script, 2, able("b", &["sticky", "range", "sticky"]));
-    join(&mut script, 3, able("c", &["other", "sticky", "range"]));
+    join(&mut script, 1, with_protocols("a", &["range", "sticky", "only-a"]));
+    join(&mut script, 2, with_protocols("b", &["sticky", "range", "sticky"]));
+    join(&mut script, 3, with_protocols("c", &["other", "sticky", "range"]));
     pass(&mut script, 6_000);
     let text = script.text();
     assert_eq!(text.matches(r#"protocol_name: "sticky""#).count(), 3, "{text}");
@@ -184,7 +184,7 @@ fn a_full_group_rejects_new_members() {
 }
 
 #[test]
-fn an_unchanged_follower_that_rejoins_receives_the_current_generation() {
+fn a_follower_that_rejoins_with_the_same_metadata_receives_the_current_generation() {
     let mut script = stable(&["a", "b"]);
     join(&mut script, 2, rejoining("b"));
     expect![[r#"
@@ -194,7 +194,7 @@ fn an_unchanged_follower_that_rejoins_receives_the_current_generation() {
 }
 
 #[test]
-fn a_rejoin_of_the_leader_or_of_a_changed_member_starts_a_rebalance() {
+fn a_rebalance_starts_when_the_leader_rejoins_or_a_member_changes_its_metadata() {
     let mut script = stable(&["a", "b"]);
     join(&mut script, 1, rejoining("a"));
     join(&mut script, 2, rejoining("b"));
@@ -215,7 +215,7 @@ fn a_rejoin_of_the_leader_or_of_a_changed_member_starts_a_rebalance() {
 }
 
 #[test]
-fn a_join_during_completing_rebalance_returns_the_generation_or_restarts_the_rebalance() {
+fn a_rejoin_restarts_a_completing_rebalance_only_if_the_members_metadata_changed() {
     let mut script = stable(&["a", "b"]);
     join(&mut script, 1, rejoining("a"));
     join(&mut script, 2, rejoining("b"));
@@ -269,10 +269,10 @@ fn a_repeated_join_fails_the_earlier_one() {
 }
 
 #[test]
-fn a_new_member_expires_if_its_first_join_is_parked_for_five_minutes() {
+fn a_new_member_expires_if_its_first_join_waits_for_five_minutes() {
     let mut script = stable(&["a"]);
-    let slow = JoinGroup { rebalance_timeout_ms: 600_000, ..joining("b") };
-    join(&mut script, 2, slow);
+    let with_long_timeout = JoinGroup { rebalance_timeout_ms: 600_000, ..joining("b") };
+    join(&mut script, 2, with_long_timeout);
     script.text();
     for _ in 0..37 {
         pass(&mut script, 8_000);

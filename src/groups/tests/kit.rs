@@ -28,7 +28,7 @@ pub(super) fn take_over(script: &Script, settings: Settings) -> Script {
     next
 }
 
-/// Sends a request from a client. The number `client` is the token to which the reply is addressed.
+/// Sends a request from a client. The reply is addressed to `Token(client)`.
 pub(super) fn send(script: &mut Script, client: u64, title: &str, request: Request) {
     script.event(title, Event::Request { to: Token(client), request });
 }
@@ -192,14 +192,14 @@ pub(super) fn fetch(script: &mut Script, request: OffsetFetch) {
 /// Returns the transcript without noise: random ids, subscriptions, and the empty fields of error responses.
 pub(super) fn transcript(script: &mut Script) -> String {
     let metadata = format!("metadata: {:?}", subscription(&["t"]));
-    let no_topic = format!("id: {}, ", Uuid::ZERO);
-    let nothing =
+    let zero_topic_id = format!("id: {}, ", Uuid::ZERO);
+    let empty_join_fields =
         r#"generation: -1, protocol_type: None, protocol_name: "", leader: "", skip_assignment: false, members: []"#;
     let text = script.text();
     let text =
         text.replace("-00000000-0000-0000-0000-000000000000", "").replace(", current_state_timestamp", ", since");
     text.replace(&metadata, "metadata: t")
         .replace(&metadata.replace("metadata", "subscription"), "subscription: t")
-        .replace(nothing, "..")
-        .replace(&no_topic, "")
+        .replace(empty_join_fields, "..")
+        .replace(&zero_topic_id, "")
 }

@@ -27,7 +27,7 @@ fn leaving_triggers_a_rebalance_or_empties_the_group() {
 }
 
 #[test]
-fn several_members_leave_at_once_and_unknown_ones_get_an_error() {
+fn each_member_in_a_leave_request_gets_its_own_result() {
     let mut script = stable(&["a", "b", "c"]);
     leave(&mut script, 1, vec![leaving(&id("a"), None), leaving("stranger", None), leaving(&id("b"), Some("i"))]);
     send(

@@ -23,6 +23,7 @@ fn a_group_is_described_in_each_of_its_states() {
     let mut script = script();
     let mut text = String::new();
     let mut describe_state = |script: &mut Script| {
+        // Discard the transcript so far.
         script.text();
         describe(script, "g");
         text += &transcript(script);

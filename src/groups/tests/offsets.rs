@@ -11,7 +11,7 @@ fn as_member(name: &str, generation: i32) -> OffsetCommit {
 }
 
 #[test]
-fn a_commit_is_acknowledged_once_its_records_are_committed() {
+fn an_offset_commit_is_acknowledged_once_its_records_are_replicated() {
     let mut script = script();
     script.commit = false;
     let mut request = committing("t", 5);
@@ -142,13 +142,13 @@ fn a_commit_renews_the_session() {
 #[test]
 fn the_offset_metadata_limit_counts_utf16_code_units() {
     let mut script = with(Settings { offset_metadata_max_bytes: 4, ..Settings::default() });
-    let text = |text: &str| {
+    let with_metadata = |text: &str| {
         let mut request = committing("t", 5);
         request.topics[0].partitions[0].metadata = Some(text.into());
         request
     };
-    commit(&mut script, text("éééé"));
-    let mut request = text("abcde");
+    commit(&mut script, with_metadata("éééé"));
+    let mut request = with_metadata("abcde");
     request.topics.extend(committing("u", 6).topics);
     commit(&mut script, request);
     expect![[r#"
@@ -283,7 +283,7 @@ fn no_records_are_built_for_a_commit_larger_than_a_batch() {
 }
 
 #[test]
-fn an_offset_that_is_listed_repeatedly_gets_one_tombstone() {
+fn an_offset_that_is_repeated_in_a_delete_request_gets_one_tombstone() {
     let mut script = script();
     commit(&mut script, committing("t", 5));
     delete(&mut script, "g", &["t", "t", "t"]);

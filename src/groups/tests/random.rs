@@ -22,8 +22,11 @@ enum Action {
     Join {
         group: usize,
         client: usize,
+        /// Joins with an empty member id.
         new: bool,
+        /// The value of the request's `requires_known_member`.
         known: bool,
+        /// Lists the protocols in reverse order.
         changed: bool,
     },
     Sync {
@@ -37,12 +40,14 @@ enum Action {
     Leave {
         group: usize,
         client: usize,
+        /// Leaves by instance id, with an empty member id.
         by_name: bool,
     },
     Commit {
         group: usize,
         client: usize,
         topic: usize,
+        /// Commits with the client's member id and generation.
         member: bool,
     },
     TxnCommit {
@@ -50,6 +55,7 @@ enum Action {
         topic: usize,
         producer: i64,
     },
+    /// A producer commits or aborts its transaction.
     End {
         producer: i64,
         commit: bool,
@@ -64,6 +70,7 @@ enum Action {
     DeleteGroup {
         group: usize,
     },
+    /// Time advances by this many milliseconds.
     Pass(i64),
     Expire,
     TopicDeleted(usize),
@@ -142,6 +149,7 @@ struct World {
     rejects: u8,
     /// For each group, the offset after the last record that describes its members.
     members: BTreeMap<String, Offset>,
+    /// The high watermark.
     committed: Offset,
     log: Vec<Record>,
     pending: BTreeMap<Token, Pending>,
@@ -149,7 +157,8 @@ struct World {
     clients: BTreeMap<(usize, usize), Client>,
     /// The largest generation written to the log, by group.
     generations: BTreeMap<usize, i32>,
-    /// The member that was assigned each partition, by group and generation.
+    /// The member that was assigned each partition, by group and generation. The bytes of an assignment stand for one
+    /// partition.
     owners: BTreeMap<(usize, i32, Vec<u8>), String>,
 }
 
@@ -194,7 +203,7 @@ impl World {
     }
 
     fn event(&mut self, event: Event) {
-        // Expiration deletes only empty groups, so no member waits for its tombstones. Leave them out of `members`.
+        // Expiration deletes only empty groups, so no membership request has to wait for their tombstones.
         let concerns_members = !matches!(event, Event::Expire);
         let clocks = Clocks { steady: Timestamp(self.now), wall: Timestamp(self.now + self.wall) };
         let Output { append, effects } = self.shard.on_event(clocks, event);
@@ -285,8 +294,8 @@ impl World {
                     let Client { member, generation, .. } = sent_as;
                     let name = Self::instance(client).unwrap_or(member);
                     if !synced.assignment.is_empty() {
-                        let part = (group, generation, synced.assignment.to_vec());
-                        let owner = self.owners.entry(part).or_insert_with(|| name.clone());
+                        let key = (group, generation, synced.assignment.to_vec());
+                        let owner = self.owners.entry(key).or_insert_with(|| name.clone());
                         assert_eq!(*owner, name, "a partition has two owners in generation {generation}");
                     }
                 }
@@ -329,8 +338,8 @@ impl World {
     /// Moves the coordinator away and back. Uncommitted records are lost. Asserts that each pending request is parked
     /// in the shard or in a group, so that the broker could respond to it with an error.
     fn move_away_and_back(&mut self) {
-        let over = self.shard.on_resigned();
-        self.failed(over);
+        let failed = self.shard.on_resigned();
+        self.failed(failed);
         for member in self.shard.machine().classic_groups.values().flat_map(|group| group.members.values()) {
             for to in member.join.iter().chain(&member.sync) {
                 assert!(self.pending.remove(to).is_some(), "{to:?} is not pending");

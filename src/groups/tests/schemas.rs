@@ -1,4 +1,4 @@
-//! Checks every schema against the JSON schemas in Kafka's jars.
+//! Checks the schemas of the group coordinator's records against the JSON schemas in Kafka's jars.
 //!
 //! Runs if `OTTLA_KAFKA_LIBS` is set to the directory of the jars. Otherwise only `golden.rs` checks the formats.
 
@@ -16,8 +16,8 @@ fn every_schema_equals_kafkas() {
     let schemas = read_schemas(&libs.to_string_lossy());
     let mut names: Vec<_> = Record::LAYOUTS.iter().map(|layout| layout.name).collect();
     names.sort();
-    let ours = schemas.keys().filter(|name| !name.starts_with("ShareGroup") && !name.starts_with("StreamsGroup"));
-    assert_eq!(names, ours.collect::<Vec<_>>(), "the record types should be the same as Kafka's");
+    let expected = schemas.keys().filter(|name| !name.starts_with("ShareGroup") && !name.starts_with("StreamsGroup"));
+    assert_eq!(names, expected.collect::<Vec<_>>(), "the record types should be the same as Kafka's");
     for layout in Record::LAYOUTS {
         let schema = &schemas[layout.name];
         assert_eq!(i64::from(layout.key), schema["apiKey"].as_i64().unwrap(), "{}", layout.name);
@@ -56,7 +56,8 @@ fn check_fields(layout: &Layout, of: &Value, schema: &Value) {
     }
 }
 
-/// Returns the expected default; `None` if the JSON schema does not determine it, as for some nullable fields.
+/// Returns the expected default in `Debug` format; `None` if the JSON schema does not determine it, as for some
+/// nullable fields.
 fn default(field: &Field, json: &Value) -> Option<String> {
     let number = |text: &str| match field.name {
         "leader_epoch" => format!("LeaderEpoch({text})"),

@@ -142,7 +142,7 @@ fn an_administrator_removes_a_static_member_by_its_instance_id() {
 }
 
 #[test]
-fn a_restart_that_makes_the_record_too_large_changes_nothing() {
+fn a_restart_that_makes_the_group_metadata_record_too_large_changes_nothing() {
     let settings = Settings { max_batch_bytes: 420, ..Settings::default() };
     let mut script = with(settings);
     join(&mut script, 1, joining_static("a"));

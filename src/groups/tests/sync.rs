@@ -16,7 +16,7 @@ fn joined() -> Script {
 }
 
 #[test]
-fn members_receive_their_assignments_once_the_record_is_committed() {
+fn members_receive_their_assignments_once_the_group_metadata_is_committed() {
     let mut script = joined();
     script.commit = false;
     sync(&mut script, 2, syncing("b", 1, &[]));
@@ -48,6 +48,7 @@ fn invalid_syncs_are_rejected() {
     sync(&mut script, 1, syncing("a", 2, &[]));
     sync(&mut script, 1, SyncGroup { protocol_type: Some("connect".into()), ..syncing("a", 1, &[]) });
     sync(&mut script, 1, SyncGroup { protocol_name: Some("sticky".into()), ..syncing("a", 1, &[]) });
+    // The next sync is valid: the protocol type and name are optional.
     sync(&mut script, 1, SyncGroup { protocol_type: None, protocol_name: None, ..syncing("a", 1, &[]) });
     join(&mut script, 1, JoinGroup { protocols: vec![protocol("range"), protocol("x")], ..rejoining("a") });
     sync(&mut script, 2, syncing("b", 1, &[]));
@@ -193,16 +194,16 @@ fn a_group_is_empty_when_all_members_have_expired() {
 }
 
 #[test]
-fn sessions_restart_when_the_partition_is_loaded() {
+fn session_timeouts_restart_when_the_partition_is_loaded() {
     let mut script = stable(&["a", "b"]);
     pass(&mut script, 9_999);
-    let mut next = take_over(&script, Settings::default());
-    next.event("loaded", Event::Loaded);
-    pass(&mut next, 9_999);
-    heartbeat(&mut next, 1, heartbeat_of("a", 1));
-    sync(&mut next, 1, syncing("a", 1, &[]));
-    pass(&mut next, 1);
-    heartbeat(&mut next, 1, heartbeat_of("a", 1));
+    let mut successor = take_over(&script, Settings::default());
+    successor.event("loaded", Event::Loaded);
+    pass(&mut successor, 9_999);
+    heartbeat(&mut successor, 1, heartbeat_of("a", 1));
+    sync(&mut successor, 1, syncing("a", 1, &[]));
+    pass(&mut successor, 1);
+    heartbeat(&mut successor, 1, heartbeat_of("a", 1));
     expect![[r#"
         > loaded
         > heartbeat
@@ -212,18 +213,18 @@ fn sessions_restart_when_the_partition_is_loaded() {
         > 25999 ms
         > heartbeat
         < Response { to: Token(1), body: Heartbeat(REBALANCE_IN_PROGRESS) }
-    "#]].assert_eq(&transcript(&mut next));
+    "#]].assert_eq(&transcript(&mut successor));
 }
 
 #[test]
 fn a_group_above_the_maximum_size_rebalances_when_it_is_loaded() {
     let script = stable(&["a", "b", "c"]);
-    let mut next = take_over(&script, Settings { max_size: 2, ..Settings::default() });
-    next.event("loaded", Event::Loaded);
-    heartbeat(&mut next, 1, heartbeat_of("a", 1));
-    join(&mut next, 1, rejoining("a"));
-    join(&mut next, 2, rejoining("b"));
-    join(&mut next, 3, rejoining("c"));
+    let mut successor = take_over(&script, Settings { max_size: 2, ..Settings::default() });
+    successor.event("loaded", Event::Loaded);
+    heartbeat(&mut successor, 1, heartbeat_of("a", 1));
+    join(&mut successor, 1, rejoining("a"));
+    join(&mut successor, 2, rejoining("b"));
+    join(&mut successor, 3, rejoining("c"));
     expect![[r#"
         > loaded
         > heartbeat
@@ -233,5 +234,5 @@ fn a_group_above_the_maximum_size_rebalances_when_it_is_loaded() {
         > c joins
         < Response { to: Token(3), body: JoinGroup(JoinGroupResult { error: GROUP_MAX_SIZE_REACHED, member: "", .. }) }
     "#]]
-    .assert_eq(&transcript(&mut next));
+    .assert_eq(&transcript(&mut successor));
 }

@@ -10,17 +10,23 @@ fn producer(id: i64) -> ProducerIdAndEpoch {
     ProducerIdAndEpoch { id: ProducerId(id), epoch: ProducerEpoch(0) }
 }
 
-fn pending(script: &mut Script, of: i64, topic: &str, offset: i64) {
+/// Commits an offset in the producer's transaction, and leaves the transaction open.
+fn pending(script: &mut Script, producer_id: i64, topic: &str, offset: i64) {
     let OffsetCommit { group, member, instance, generation, topics, .. } = committing(topic, offset);
     let check = TransactionCheck::Ongoing;
-    let request = TxnOffsetCommit { group, producer: producer(of), member, instance, generation, topics, check };
-    send(script, of as u64, "commit in a transaction", Request::TxnOffsetCommit(request));
+    let request =
+        TxnOffsetCommit { group, producer: producer(producer_id), member, instance, generation, topics, check };
+    send(script, producer_id as u64, "commit in a transaction", Request::TxnOffsetCommit(request));
 }
 
-fn end(script: &mut Script, of: i64, commit: bool) {
-    let request =
-        EndTransaction { producer: producer(of), commit, coordinator_epoch: 0, check: TransactionCheck::EpochOnly };
-    send(script, of as u64, "end", Request::EndTransaction(request));
+fn end(script: &mut Script, producer_id: i64, commit: bool) {
+    let request = EndTransaction {
+        producer: producer(producer_id),
+        commit,
+        coordinator_epoch: 0,
+        check: TransactionCheck::EpochOnly,
+    };
+    send(script, producer_id as u64, "end", Request::EndTransaction(request));
 }
 
 fn stable_fetch() -> OffsetFetch {
@@ -120,7 +126,7 @@ fn a_deleted_offset_does_not_reappear_when_its_transaction_is_committed() {
 }
 
 #[test]
-fn a_non_member_may_commit_transactional_offsets_to_a_non_empty_group() {
+fn a_transactional_commit_validates_the_group_id_member_id_and_generation() {
     let mut script = stable(&["a"]);
     pending(&mut script, 1, "t", 5);
     script.text();
@@ -161,7 +167,7 @@ fn a_non_member_may_commit_transactional_offsets_to_a_non_empty_group() {
 }
 
 #[test]
-fn a_group_with_open_transactions_does_not_expire() {
+fn a_group_does_not_expire_while_it_has_pending_transactional_offsets() {
     let mut script = script();
     pending(&mut script, 1, "t", 5);
     pass(&mut script, 8 * 24 * 60 * 60 * 1000);
@@ -211,8 +217,8 @@ fn a_fetch_of_stable_offsets_waits_until_pending_ones_are_replicated() {
     let topic = FetchTopic { name: "t".into(), id: model::Uuid::ZERO, partitions: vec![PartitionIndex(0)] };
     let fetch = OffsetFetch { topics: Some(vec![topic]), ..stable_fetch() };
     assert_eq!(send(Request::OffsetFetch(fetch.clone())), []);
-    let unsettled = send(Request::OffsetFetch(OffsetFetch { require_stable: false, ..fetch }));
-    assert_eq!(unsettled.len(), 1, "a fetch without `require_stable` should not wait");
+    let responses = send(Request::OffsetFetch(OffsetFetch { require_stable: false, ..fetch }));
+    assert_eq!(responses.len(), 1, "a fetch without `require_stable` should not wait");
     let released = format!("{:?}", shard.on_committed(Offset(1)));
     assert!(released.contains("TxnOffsetCommit(Ok([]))") && released.contains("UNSTABLE_OFFSET_COMMIT"), "{released}");
 }

@@ -1,4 +1,4 @@
-//! Directories, whole small files, and disk space.
+//! Directories, small files that are read or written in one call, and disk space.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_created_once_and_a_file_may_have_two_names() {
+    fn directories_and_hard_links_are_created() {
         let dir = tempfile::tempdir().unwrap();
         let new = dir.path().join("new");
         assert_eq!((create_dir(&new).unwrap(), create_dir(&new).unwrap()), (true, false));

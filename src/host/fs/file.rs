@@ -97,7 +97,7 @@ impl File {
         Ok(())
     }
 
-    /// Makes the content durable, with the metadata needed to read it (fdatasync).
+    /// Makes the content durable, along with the metadata needed to read it (fdatasync).
     pub fn sync_data(&self) -> io::Result<()> {
         self.0.sync_data()?;
         record(|| Change::Sync(&self.0));
@@ -187,10 +187,10 @@ impl File {
 
     /// Reads a range into the page cache, blocking until done. Stops silently at an error.
     pub fn load(&self, position: u64, len: u64) {
-        let mut page = vec![0; 64 << 10];
+        let mut buffer = vec![0; 64 << 10];
         let mut at = position;
         while at < position + len {
-            match self.read_at(&mut page, at) {
+            match self.read_at(&mut buffer, at) {
                 Ok(read @ 1..) => at += read as u64,
                 _ => return,
             }
@@ -247,15 +247,15 @@ mod tests {
     }
 
     #[test]
-    fn a_range_that_was_just_written_is_cached() {
+    fn a_loaded_range_is_cached() {
         let dir = tempfile::tempdir().unwrap();
         let file = File::open_append_rw(dir.path().join("log")).unwrap();
         file.write_all_at(&[7; 10_000], 0).unwrap();
         file.load(0, 20_000);
         assert!(file.is_cached(100, 9_900));
-        let mut group = [0; 4];
-        assert_eq!(file.read_cached_at(&mut group, 9_998).unwrap(), Some(2));
-        assert_eq!(group, [7, 7, 0, 0]);
+        let mut buffer = [0; 4];
+        assert_eq!(file.read_cached_at(&mut buffer, 9_998).unwrap(), Some(2));
+        assert_eq!(buffer, [7, 7, 0, 0]);
         file.sync_all().unwrap();
         rustix::fs::fadvise(&file, 0, None, Advice::DontNeed).unwrap();
         file.load(0, 10_000);

@@ -6,11 +6,11 @@
 //!
 //! The model is a journaling file system that journals only metadata, like ext4 (`data=ordered`) and xfs:
 //!
-//! - Creations, removals, renames and truncations are recorded in order in a single journal. A power cut preserves the
-//!   journal up to a random entry, and at least up to the last synced one.
+//! - Creations, removals, renames and truncations are recorded in order in a single journal. A power cut preserves a
+//!   random prefix of the journal that includes all synced entries.
 //! - Each page of unsynced data may survive or be lost. A file may end anywhere between its old and its new
-//!   length, with zeros where pages are missing. The length is journaled too: if a journal entry is lost, no later
-//!   write extends a file.
+//!   length, with zeros where pages are missing. The length is journaled too: if a journal entry is lost, so is any
+//!   growth of a file after that entry.
 //! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a name in
 //!   an unsynced directory may therefore be missing although later changes are present.
 
@@ -104,10 +104,10 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Cuts the power after `nth` more changes; later changes are not recorded.
-    pub fn cut_in(&self, nth: u64) {
+    /// Cuts the power after `count` more changes; later changes are not recorded.
+    pub fn cut_in(&self, count: u64) {
         let mut state = locked(&self.state);
-        state.cut_at = Some(state.changes + nth);
+        state.cut_at = Some(state.changes + count);
     }
 
     /// Returns whether the power was cut.
@@ -216,21 +216,21 @@ impl State {
                 self.by_inode.insert(inode(file)?, node);
             }
             Change::Write(file, position, bytes) => {
-                let (journal, node) = (self.journal.len(), *self.by_inode.get(&inode(file)?)?);
+                let (journal_len, node) = (self.journal.len(), *self.by_inode.get(&inode(file)?)?);
                 let node = self.nodes.get_mut(node)?;
                 let position = usize::try_from(*position).ok()?;
                 node.len = node.len.max(position + bytes.len());
-                node.since.push((journal, Data::Write(position, bytes.clone())));
+                node.since.push((journal_len, Data::Write(position, bytes.clone())));
             }
             Change::Length(file, len) => {
-                let (journal, node) = (self.journal.len(), *self.by_inode.get(&inode(file)?)?);
+                let (journal_len, node) = (self.journal.len(), *self.by_inode.get(&inode(file)?)?);
                 let (node, len) = (self.nodes.get_mut(node)?, usize::try_from(*len).ok()?);
                 let old = std::mem::replace(&mut node.len, len);
                 match len.checked_sub(old) {
                     Some(0) => return None,
-                    Some(more) => node.since.push((journal, Data::Write(old, vec![0; more]))),
+                    Some(more) => node.since.push((journal_len, Data::Write(old, vec![0; more]))),
                     None => {
-                        node.since.push((journal, Data::Truncate(len)));
+                        node.since.push((journal_len, Data::Truncate(len)));
                         self.journal(Entry::Truncate);
                     }
                 }
@@ -239,14 +239,14 @@ impl State {
                 let node = *self.by_inode.get(&inode(file)?)?;
                 let node = self.nodes.get_mut(node)?;
                 let mut durable = self.durable;
-                for (journal, data) in std::mem::take(&mut node.since) {
+                for (journal_len, data) in std::mem::take(&mut node.since) {
                     // Mark the journal as durable up to the last change of the file's length, as a real sync does.
                     match &data {
                         Data::Write(at, bytes) if at + bytes.len() > node.synced.len() => {
-                            durable = durable.max(journal)
+                            durable = durable.max(journal_len)
                         }
                         Data::Write(..) => {}
-                        Data::Truncate(_) => durable = durable.max(journal + 1),
+                        Data::Truncate(_) => durable = durable.max(journal_len + 1),
                     }
                     data.apply(&mut node.synced);
                 }
@@ -321,10 +321,10 @@ impl Entry {
         }
     }
 
-    fn is_in(&self, of: usize) -> bool {
+    fn is_in(&self, directory: usize) -> bool {
         match self {
-            Self::Link(dir, ..) | Self::Unlink(dir, _) => *dir == of,
-            Self::Rename((from, _), (to, _)) => [*from, *to].contains(&of),
+            Self::Link(dir, ..) | Self::Unlink(dir, _) => *dir == directory,
+            Self::Rename((from, _), (to, _)) => [*from, *to].contains(&directory),
             Self::Truncate => false,
         }
     }

@@ -15,11 +15,11 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Binds and listens. The IPv6 wildcard address accepts IPv4 connections too, as Java's does. Must be called inside
-    /// the Tokio runtime. Errors name the address.
+    /// Binds and listens. The IPv6 wildcard address accepts IPv4 connections too, as in Java. Must be called inside
+    /// the Tokio runtime. Error messages include the address.
     pub fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
-        let named = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
-        let inner = Self::open(address, options).map_err(named)?;
+        let with_address = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
+        let inner = Self::open(address, options).map_err(with_address)?;
         Ok(Self { inner, options })
     }
 

@@ -26,17 +26,17 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// Connects. Only the operating system's timeout applies, so wrap the call in `task::timeout`. Errors name the
-    /// address.
+    /// Connects. Only the operating system's timeout applies, so wrap the call in `task::timeout`. Error messages
+    /// include the address.
     pub async fn connect(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
-        let named = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(named)?;
+        let with_address = |e: io::Error| io::Error::new(e.kind(), format!("{address}: {e}"));
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(with_address)?;
         // Set the receive buffer before the handshake, which negotiates the TCP window scale.
         if let Ok(size @ 1..) = u32::try_from(options.receive_buffer_bytes) {
-            socket.set_recv_buffer_size(size).map_err(named)?;
+            socket.set_recv_buffer_size(size).map_err(with_address)?;
         }
-        let inner = socket.connect(address).await.map_err(named)?;
-        Self::set_up(inner, address, options).map_err(named)
+        let inner = socket.connect(address).await.map_err(with_address)?;
+        Self::set_up(inner, address, options).map_err(with_address)
     }
 
     pub(super) fn set_up(inner: TcpStream, peer: SocketAddr, options: SocketOptions) -> io::Result<Self> {
@@ -155,7 +155,7 @@ impl WriteHalf {
         }
     }
 
-    /// Writes as many bytes as the socket accepts at once; `WouldBlock` if it accepts none.
+    /// Writes as many bytes as the socket accepts without waiting; `WouldBlock` if it accepts none.
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         self.inner.try_write(bytes)
     }

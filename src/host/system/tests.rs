@@ -26,7 +26,7 @@ async fn readings() -> Vec<(&'static str, Timestamp)> {
         both_threads.wait();
         now()
     });
-    let late = async {
+    let after_sleep = async {
         task::sleep(Duration::from_millis(5)).await;
         now()
     };
@@ -34,7 +34,7 @@ async fn readings() -> Vec<(&'static str, Timestamp)> {
     vec![
         ("the node itself", now()),
         ("a task", task::spawn(async { now() }).await.unwrap()),
-        ("a task that waited", task::spawn(late).await.unwrap()),
+        ("a task that waited", task::spawn(after_sleep).await.unwrap()),
         ("a task in a JoinSet", set.join_next().await.unwrap().unwrap()),
         ("an essential task", received.recv().unwrap()),
         ("a blocking call", task::blocking(now).await.unwrap()),
@@ -49,12 +49,12 @@ async fn readings() -> Vec<(&'static str, Timestamp)> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tasks_and_threads_inherit_the_clock_of_their_node() {
     let next_week = START.plus_ms(WEEK_MS);
-    let (this, next) = (System::simulated(1, START), System::simulated(2, next_week));
+    let (first_node, second_node) = (System::simulated(1, START), System::simulated(2, next_week));
     let real = now();
     for (start, readings) in [
         (real, task::spawn(readings())),
-        (START, task::spawn(this.run(readings()))),
-        (next_week, task::spawn(next.run(readings()))),
+        (START, task::spawn(first_node.run(readings()))),
+        (next_week, task::spawn(second_node.run(readings()))),
     ] {
         for (place, time) in readings.await.unwrap() {
             assert!((0..60_000).contains(&time.ms_since(start)), "{place} reads {time:?} instead of {start:?}");
@@ -90,6 +90,7 @@ async fn setting_the_wall_clock_affects_only_that_node_and_its_steady_clock_does
     task::sleep(Duration::from_secs(1)).await;
     systems[0].set_wall_clock(START.plus_ms(WEEK_MS));
     let later = START.plus_ms(1_000);
+    // The steady clock runs 10% faster to catch up with the wall clock, so it gains 100 ms in one second.
     assert_eq!(systems[0].run(async { (now(), steady()) }).await, (START.plus_ms(WEEK_MS), later.plus_ms(100)));
     assert_eq!(systems[1].run(async { (now(), steady()) }).await, (later, later));
 }

@@ -41,6 +41,7 @@ pub async fn cpu_bound<F: Future>(work: F) -> F::Output {
         if let Poll::Ready(output) = polled {
             return output;
         }
+        // Suspend until the next wake-up. Polling `work` above has registered this task's waker.
         let mut is_woken = false;
         poll_fn(|_| if std::mem::replace(&mut is_woken, true) { Poll::Ready(()) } else { Poll::Pending }).await;
     }

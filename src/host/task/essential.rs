@@ -127,20 +127,20 @@ mod tests {
         let waiting = spawn(async move { other.failed().await.to_owned() });
         let panicking = tasks.spawn("heartbeats", async {
             super::super::yield_now().await;
-            panic!("planted {}", 7)
+            panic!("deliberate panic {}", 7)
         });
         panicking.await.unwrap();
-        assert_eq!(waiting.await.unwrap(), "the task \"heartbeats\" panicked: planted 7");
+        assert_eq!(waiting.await.unwrap(), "the task \"heartbeats\" panicked: deliberate panic 7");
         tasks.spawn("a later one", async { panic!("too late") }).await.unwrap();
-        assert_eq!(tasks.failed().await, "the task \"heartbeats\" panicked: planted 7");
+        assert_eq!(tasks.failed().await, "the task \"heartbeats\" panicked: deliberate panic 7");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_task_is_restarted_after_a_panic() {
         let runs = Arc::new(AtomicU32::new(0));
-        let counted = runs.clone();
+        let counter = runs.clone();
         restart_on_panic("test", move || {
-            let run = counted.fetch_add(1, Ordering::Relaxed);
+            let run = counter.fetch_add(1, Ordering::Relaxed);
             async move { assert!(run == 2, "deliberate panic in the first two runs") }
         })
         .await;

@@ -4,7 +4,7 @@ use tokio::task::{AbortHandle, JoinError};
 
 use crate::system;
 
-/// A set of tasks that are joined in the order in which they end. Like Tokio's `JoinSet`, except that its tasks run on
+/// A set of tasks that are joined in the order in which they end. Like Tokio's `JoinSet`, except that its tasks inherit
 /// the caller's [`System`](system::System). Dropping the set aborts the tasks.
 #[derive(Debug)]
 #[allow(clippy::disallowed_types, reason = "this wrapper replaces the disallowed type")]

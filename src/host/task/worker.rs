@@ -44,7 +44,7 @@ impl Worker {
         Self { name, task: spawn(work(StopSignal(stop))), _running: running }
     }
 
-    /// Lets the task finish its current work, and waits for it to exit.
+    /// Signals the task to stop, and waits for it to finish its current work and exit.
     pub async fn stop(self) {
         Self::stop_all([self]).await;
     }
@@ -120,12 +120,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn cancel_waits_until_the_worker_has_ended() {
         let held = Arc::new(());
-        let work = held.clone();
+        let held_by_worker = held.clone();
         let worker = Worker::restarted("test", move |_| {
-            let work = work.clone();
+            let held_by_worker = held_by_worker.clone();
             async move {
                 std::future::pending::<()>().await;
-                drop(work);
+                drop(held_by_worker);
             }
         });
         sleep(SECOND).await;
@@ -136,17 +136,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_dropped_worker_stops() {
-        let (ended, has_ended) = tokio::sync::oneshot::channel();
+        let (ended_tx, ended_rx) = tokio::sync::oneshot::channel();
         let worker = Worker::essential(&Essential::default(), "test", |stop| async move {
             stop.wait().await;
-            let _ = ended.send(());
+            let _ = ended_tx.send(());
         });
         drop(worker);
-        has_ended.await.unwrap();
+        ended_rx.await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_panic_fails_the_node_or_restarts_the_worker() {
+    async fn a_panic_is_fatal_only_in_an_essential_worker() {
         let tasks = Essential::default();
         let _worker = Worker::essential(&tasks, "cleaner", |_| async { panic!("planted") });
         assert_eq!(tasks.failed().await, "the task \"cleaner\" panicked: planted");

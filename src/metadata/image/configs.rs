@@ -22,7 +22,7 @@ impl ResourceType {
     /// A group.
     pub const GROUP: Self = Self(32);
 
-    /// Returns Kafka's name, or `UNKNOWN`.
+    /// Returns the type's name in Kafka, or `UNKNOWN`.
     pub fn name(self) -> &'static str {
         match self {
             Self::TOPIC => "TOPIC",
@@ -73,33 +73,33 @@ impl Image {
 
     pub(super) fn replay_config(&mut self, record: &ConfigRecord) {
         let resource = ConfigResource::new(ResourceType(record.resource_type), record.resource_name.clone());
-        let mut keys = self.configs.get(&resource).cloned().unwrap_or_default();
+        let mut config = self.configs.get(&resource).cloned().unwrap_or_default();
         match &record.value {
-            Some(value) => keys.insert_mut(record.name.clone(), value.clone()),
+            Some(value) => config.insert_mut(record.name.clone(), value.clone()),
             None => {
-                keys.remove_mut(&record.name);
+                config.remove_mut(&record.name);
             }
         }
-        if keys.is_empty() {
+        if config.is_empty() {
             self.configs.remove_mut(&resource);
         } else {
-            self.configs.insert_mut(resource, keys);
+            self.configs.insert_mut(resource, config);
         }
     }
 
     pub(super) fn replay_client_quota(&mut self, record: &ClientQuotaRecord) {
         let entity: QuotaEntity =
             record.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect();
-        let mut keys = self.client_quotas.get(&entity).cloned().unwrap_or_default();
+        let mut quotas = self.client_quotas.get(&entity).cloned().unwrap_or_default();
         if record.remove {
-            keys.remove_mut(&record.key);
+            quotas.remove_mut(&record.key);
         } else {
-            keys.insert_mut(record.key.clone(), record.value);
+            quotas.insert_mut(record.key.clone(), record.value);
         }
-        if keys.is_empty() {
+        if quotas.is_empty() {
             self.client_quotas.remove_mut(&entity);
         } else {
-            self.client_quotas.insert_mut(entity, keys);
+            self.client_quotas.insert_mut(entity, quotas);
         }
     }
 }

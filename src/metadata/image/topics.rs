@@ -32,7 +32,7 @@ pub struct Partition {
     pub adding_replicas: Vec<NodeId>,
     /// The eligible leader replicas: outside the ISR, but with all committed records (KIP-966).
     pub elr: Vec<NodeId>,
-    /// While the partition is leaderless, holds its last known leader (`lastKnownElr`). That broker is elected as a
+    /// Despite its name (`lastKnownElr`), the last known leader of a leaderless partition. That broker is elected as a
     /// last resort if both the ISR and the ELR are empty.
     pub last_known_elr: Vec<NodeId>,
     /// The leader, or [`NodeId::NONE`].
@@ -186,9 +186,9 @@ impl Partition {
 
 /// Returns the directory of each replica. Records from older clusters list none; every replica then gets
 /// `MIGRATING_DIR`.
-fn directories(listed: &[Uuid], replicas: usize) -> Vec<Uuid> {
+fn directories(listed: &[Uuid], replica_count: usize) -> Vec<Uuid> {
     if listed.iter().all(|directory| *directory == Uuid::MIGRATING_DIR) {
-        vec![Uuid::MIGRATING_DIR; replicas]
+        vec![Uuid::MIGRATING_DIR; replica_count]
     } else {
         listed.to_vec()
     }

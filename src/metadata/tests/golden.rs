@@ -227,21 +227,21 @@ fn fields_that_a_record_version_lacks_are_rejected() {
 
 #[test]
 fn unknown_and_malformed_records_are_rejected() {
-    let read = |bytes: &[u8]| Record::decode(&Bytes::copy_from_slice(bytes)).unwrap_err();
-    assert_eq!(read(&[2, 24, 0, 0]), RecordError::Frame(2));
-    assert_eq!(read(&[1, 29, 0, 0]), RecordError::Key(29));
-    assert!(matches!(read(&[1, 24, 1, 0]), RecordError::Body { name: "EndTransactionRecord", version: 1, .. }));
-    assert!(matches!(read(&[1, 24, 0, 0, 0]), RecordError::Body { .. }));
-    assert!(matches!(read(&[]), RecordError::Header(_)));
+    let error_of = |bytes: &[u8]| Record::decode(&Bytes::copy_from_slice(bytes)).unwrap_err();
+    assert_eq!(error_of(&[2, 24, 0, 0]), RecordError::Frame(2));
+    assert_eq!(error_of(&[1, 29, 0, 0]), RecordError::Key(29));
+    assert!(matches!(error_of(&[1, 24, 1, 0]), RecordError::Body { name: "EndTransactionRecord", version: 1, .. }));
+    assert!(matches!(error_of(&[1, 24, 0, 0, 0]), RecordError::Body { .. }));
+    assert!(matches!(error_of(&[]), RecordError::Header(_)));
     for (version, record, _) in samples() {
         let bytes = record.encode(MetadataVersion(version)).unwrap();
         for end in 0..bytes.len() {
             assert!(Record::decode(&bytes.slice(..end)).is_err(), "{record:?} cut to {end} bytes should be rejected");
         }
         for at in 0..bytes.len() {
-            let mut hostile = bytes.to_vec();
-            hostile[at] ^= 0xff;
-            drop(Record::decode(&hostile.into())); // Ignore the result: only a panic fails the test.
+            let mut corrupted = bytes.to_vec();
+            corrupted[at] ^= 0xff;
+            drop(Record::decode(&corrupted.into())); // Ignore the result: only a panic fails the test.
         }
     }
 }

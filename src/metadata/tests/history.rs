@@ -36,6 +36,7 @@ impl Log {
     }
 }
 
+/// Formats a change and its first two partitions. "1 of 1,2,3" means leader 1 with the ISR 1,2,3.
 fn text(change: &Change) -> String {
     let ids = |ids: &[NodeId]| ids.iter().map(|id| id.to_string()).collect::<Vec<_>>().join(",");
     let mut text = format!("{:?}: {} partitions", change.cause, change.partitions);
@@ -68,6 +69,7 @@ fn with_topic(partitions: i32) -> Log {
     log
 }
 
+/// Returns a partition change. For `leader`, -1 means no leader, and -2 keeps the current one.
 fn change(index: i32, leader: i32, isr: &[i32]) -> PartitionChangeRecord {
     PartitionChangeRecord {
         topic_id: topic_id(),
@@ -78,13 +80,14 @@ fn change(index: i32, leader: i32, isr: &[i32]) -> PartitionChangeRecord {
     }
 }
 
+/// Returns a change to a broker's registration. For `fenced`, 1 fences the broker, -1 unfences it, and 0 does neither.
 fn registration(broker: i32, fenced: i8, in_controlled_shutdown: i8) -> Record {
     let broker_id = NodeId(broker);
     BrokerRegistrationChangeRecord { broker_id, fenced, in_controlled_shutdown, ..Default::default() }.into()
 }
 
 #[test]
-fn causes_are_found_in_the_same_batch() {
+fn the_cause_of_a_change_is_inferred_from_its_batch() {
     let mut log = with_topic(2);
     log.batch([change(0, 2, &[2, 3]).into(), registration(1, 1, 0)]);
     log.batch([registration(1, -1, 0)]);

@@ -77,7 +77,7 @@ fn everything() -> Vec<Record> {
         unknown_tags: [(9, bytes::Bytes::from_static(b"later"))].into(),
         ..Default::default()
     };
-    let fenced = BrokerRegistrationChangeRecord {
+    let unfence = BrokerRegistrationChangeRecord {
         broker_id: NodeId(1),
         broker_epoch: 7.into(),
         fenced: -1,
@@ -88,7 +88,7 @@ fn everything() -> Vec<Record> {
         feature("group.version", 1),
         feature("metadata.version", 30),
         broker.into(),
-        fenced.into(),
+        unfence.into(),
         RegisterControllerRecord { controller_id: NodeId(1), ..Default::default() }.into(),
         topic("t", 1),
         partition(1, 0),
@@ -146,7 +146,7 @@ fn a_deleted_topic_loses_its_configuration() {
 }
 
 #[test]
-fn a_metadata_transaction_is_visible_when_it_ends() {
+fn a_metadata_transaction_is_visible_only_after_it_ends() {
     let mut image = Image::default();
     let mut delta = Delta::default();
     let begin = BeginTransactionRecord::default().into();
@@ -170,21 +170,21 @@ fn a_metadata_transaction_is_visible_when_it_ends() {
 
 #[test]
 fn replaying_records_and_comparing_images_give_the_same_delta() {
-    let (mut now, mut replayed) = (Image::default(), Delta::default());
+    let (mut current, mut replayed) = (Image::default(), Delta::default());
     let mut records = everything();
     records.retain(|record| !matches!(record, Record::ZkMigrationState(_)));
     for record in &records {
-        replayed.replay(&now, record);
-        now.replay(record);
+        replayed.replay(&current, record);
+        current.replay(record);
     }
-    assert_eq!(replayed, Delta::between(&Image::default(), &now));
-    let mut later = now.clone();
+    assert_eq!(replayed, Delta::between(&Image::default(), &current));
+    let mut later = current.clone();
     let mut replayed = Delta::default();
     for record in [change(1, 0, 2), config(2, "t", "retention.ms", None), topic("u", 2), partition(2, 0)] {
         replayed.replay(&later, &record);
         later.replay(&record);
     }
-    assert_eq!(replayed, Delta::between(&now, &later));
+    assert_eq!(replayed, Delta::between(&current, &later));
 }
 
 #[test]

@@ -108,8 +108,8 @@ impl BatchBuilder {
             None => 1,
         };
         let headers_len: usize = headers.iter().map(|h| nullable_len(Some(h.key)) + nullable_len(h.value)).sum();
-        let body = nullable_len(key) + nullable_len(value) + varint_len(headers.len() as i32) + headers_len;
-        self.begin(self.last_delta.saturating_add(1), timestamp, body);
+        let body_len = nullable_len(key) + nullable_len(value) + varint_len(headers.len() as i32) + headers_len;
+        self.begin(self.last_delta.saturating_add(1), timestamp, body_len);
         put_nullable(&mut self.records, key);
         put_nullable(&mut self.records, value);
         put_varint(&mut self.records, headers.len() as i32);
@@ -140,13 +140,13 @@ impl BatchBuilder {
         }
     }
 
-    /// Writes the length, attributes, timestamp and offset of a record whose remaining fields take `body` bytes.
-    fn begin(&mut self, offset_delta: i32, timestamp: Timestamp, body: usize) {
+    /// Writes a record's length, attributes, timestamp delta and offset delta. Its other fields take `body_len` bytes.
+    fn begin(&mut self, offset_delta: i32, timestamp: Timestamp, body_len: usize) {
         if self.count == 0 && self.settings.delete_horizon.is_none() {
             self.base_timestamp = timestamp;
         }
         let timestamp_delta = timestamp.0.wrapping_sub(self.base_timestamp.0);
-        let length = 1 + varlong_len(timestamp_delta) + varint_len(offset_delta) + body;
+        let length = 1 + varlong_len(timestamp_delta) + varint_len(offset_delta) + body_len;
         self.uncompressed_len += varint_len(length as i32) + length;
         put_varint(&mut self.records, length as i32);
         self.records.push(0);
@@ -175,8 +175,8 @@ impl BatchBuilder {
     /// Returns the encoded batch, or no bytes at all if there are no records.
     ///
     /// # Errors
-    /// [`BatchError::TooLarge`] beyond 2 GiB, [`BatchError::Compress`] when the codec fails (a level it does not
-    /// support).
+    /// [`BatchError::TooLarge`] beyond 2 GiB, [`BatchError::Compress`] when the codec fails, for example on an
+    /// unsupported compression level.
     pub fn build(mut self) -> Result<Bytes, BatchError> {
         if self.count == 0 {
             return Ok(Bytes::new());

@@ -101,7 +101,7 @@ pub fn decompress(codec: Compression, bytes: &[u8], limit: usize) -> Result<Vec<
 }
 
 /// Returns a reader of the decompressed `bytes`. Memory use is bounded by the codec's window or block size. A snappy
-/// block is held whole, at up to 22 times its compressed size.
+/// block is decompressed in one piece, and can expand to 22 times its compressed size.
 pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn Read + 'a>, BatchError> {
     Ok(match codec {
         Compression::None => Box::new(bytes),
@@ -112,8 +112,8 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
             let failed = |_| BatchError::Decompress(codec);
             let mut decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(failed)?;
             if !has_wide_window(bytes) {
-                // `streaming_limit` checks the window of the first frame only. Have the decoder reject later frames
-                // with a window above 8 MiB, which would bypass that check.
+                // `streaming_limit` checks the window of the first frame only. A later frame with a window above 8 MiB
+                // would bypass that check, so make the decoder reject such frames.
                 decoder.window_log_max(WINDOW_LOG).map_err(failed)?;
             }
             Box::new(decoder)

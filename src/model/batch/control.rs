@@ -15,7 +15,7 @@ pub enum ControlRecordType {
     SnapshotFooter,
     KRaftVersion,
     KRaftVoters,
-    /// A type that a newer broker wrote: skip the record.
+    /// An unrecognized type, such as one written by a newer Kafka version.
     Unknown(i16),
 }
 
@@ -72,7 +72,7 @@ impl<'a> ControlRecord<'a> {
                 kind: ControlRecordType::from_id(i16::from_be_bytes([*high, *low])),
                 value: record.value.unwrap_or_default(),
             }),
-            _ => Err(BatchError::Records("the key is not that of a control record")),
+            _ => Err(BatchError::Records("invalid control record key")),
         }
     }
 }
@@ -106,7 +106,7 @@ impl EndTransactionMarker {
             _ => return Ok(None),
         };
         let Some([_, _, epoch @ ..]) = control.value.first_chunk::<6>() else {
-            return Err(BatchError::Records("the value is not that of a transaction marker"));
+            return Err(BatchError::Records("invalid transaction marker value"));
         };
         Ok(Some(Self {
             commit,

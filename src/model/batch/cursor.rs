@@ -1,4 +1,4 @@
-//! Reads the fields of a record from the front of borrowed bytes: zig-zag varints and length-prefixed strings
+//! Reads the fields of a record from the front of borrowed bytes: zig-zag varints and length-prefixed byte arrays
 //! (`ByteUtils`).
 
 use super::BatchError;
@@ -55,7 +55,7 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    /// Reads a length-prefixed string; any negative length is null.
+    /// Reads a length-prefixed byte array; any negative length means null.
     #[inline]
     pub(super) fn nullable(&mut self) -> Result<Option<&'a [u8]>, BatchError> {
         match usize::try_from(self.varint()?) {

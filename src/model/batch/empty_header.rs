@@ -10,7 +10,7 @@ const KEPT_ATTRIBUTES: u8 = 0x38;
 const BASE_TIMESTAMP_AT: usize = 27;
 const COUNT_AT: usize = 57;
 
-/// Returns the header of `batch` after all its records were removed: offsets, epochs, sequence numbers and the largest
+/// Returns the header that `batch` would have without its records: offsets, epochs, sequence numbers and the largest
 /// timestamp are preserved.
 pub fn empty_batch_header(batch: &Batch<'_>) -> [u8; HEADER_LENGTH] {
     let mut header = [0; HEADER_LENGTH];

@@ -65,7 +65,7 @@ pub enum BatchError {
     #[error("the records of the batch exceed {0} bytes when decompressed")]
     TooLarge(usize),
     /// The compressed bytes are damaged.
-    #[error("the {0:?} bytes of the batch cannot be decompressed")]
+    #[error("the records of the batch cannot be decompressed with {0:?}")]
     Decompress(Compression),
     /// The codec failed, or does not support the compression level.
     #[error("the records cannot be compressed with {0:?}")]
@@ -178,7 +178,7 @@ impl<'a> Batch<'a> {
         self.attributes() & 0x10 != 0
     }
 
-    /// Returns whether its records are control records, which consumers do not see.
+    /// Returns whether the batch contains control records, which consumers do not see.
     pub fn is_control(&self) -> bool {
         self.attributes() & 0x20 != 0
     }
@@ -204,7 +204,7 @@ impl<'a> Batch<'a> {
         Timestamp(i64::from_be_bytes(self.array(27)))
     }
 
-    /// Returns the largest timestamp of its records.
+    /// Returns the largest timestamp of the batch's records.
     pub fn max_timestamp(&self) -> Timestamp {
         Timestamp(i64::from_be_bytes(self.array(MAX_TIMESTAMP_AT)))
     }

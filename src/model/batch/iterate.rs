@@ -1,6 +1,6 @@
 //! Iterates over the records of a batch and validates them, without holding them all in memory.
-//! [`for_each_partial_record`] leaves out keys and values (`DefaultRecordBatch.skipKeyValueIterator`); it runs for each
-//! appended record, so it is the hot path.
+//! [`for_each_partial_record`] leaves out keys and values (`DefaultRecordBatch.skipKeyValueIterator`). It is the hot
+//! path: it visits each appended record.
 
 use super::compression::{reader, streaming_limit};
 use super::cursor::Cursor;
@@ -24,8 +24,8 @@ pub struct PartialRecord {
 /// Calls `visit` for every record of `batch`, in order, and checks that the record count matches the header and that no
 /// bytes are left over.
 ///
-/// Compressed records are decompressed as a stream, so memory use depends on the codec's window or block size. For a
-/// zstd frame with a window above 8 MiB, `limit` is capped at 32 MiB.
+/// Compressed records are decompressed as a stream, so memory use depends on the codec's window or block size. `limit`
+/// is their maximum decompressed size. It is capped at 32 MiB for a zstd frame with a window above 8 MiB.
 ///
 /// # Errors
 /// [`BatchError::Records`] for malformed records, [`BatchError::TooLarge`] when they exceed `limit` bytes,
@@ -55,15 +55,15 @@ pub fn for_each_record<E: From<BatchError>>(
         return payload(batch, limit)?.records().try_for_each(|record| visit(record?));
     }
     let mut stream = stream(batch, limit)?;
-    let mut held = Vec::new();
+    let mut record_bytes = Vec::new();
     for _ in 0..count(batch)? {
         let length = non_negative(stream.varint()?)?;
         match stream.take_buffered(length) {
             Some(record) => visit(Record::read_inside(record)?)?,
             None => {
-                held.clear();
-                stream.read(length, &mut held)?;
-                visit(Record::read_inside(&held)?)?;
+                record_bytes.clear();
+                stream.read(length, &mut record_bytes)?;
+                visit(Record::read_inside(&record_bytes)?)?;
             }
         }
     }
@@ -84,22 +84,22 @@ fn visit_slice(batch: &Batch<'_>, mut visit: impl FnMut(PartialRecord)) -> Resul
     if cursor.rest.is_empty() { Ok(()) } else { Err(TRAILING_BYTES) }
 }
 
-/// Reads a record that is completely in `record`, from its attributes to its last header.
+/// Reads a record from a slice that holds all its fields, from the attributes to the last header.
 #[inline(always)]
 fn read_partial(record: &[u8]) -> Result<PartialRecord, BatchError> {
-    let mut inside = Cursor { rest: record };
-    inside.u8()?;
-    let timestamp_delta = inside.varlong()?;
-    let offset_delta = inside.varint()?;
-    let key_len = inside.nullable()?.map(<[u8]>::len);
-    let value_len = inside.nullable()?.map(<[u8]>::len);
-    let headers = inside.varint()?;
-    for _ in 0..header_count(headers, inside.rest.len())? {
-        let key = non_negative(inside.varint()?)?;
-        inside.take(key)?;
-        inside.nullable()?;
+    let mut cursor = Cursor { rest: record };
+    cursor.u8()?;
+    let timestamp_delta = cursor.varlong()?;
+    let offset_delta = cursor.varint()?;
+    let key_len = cursor.nullable()?.map(<[u8]>::len);
+    let value_len = cursor.nullable()?.map(<[u8]>::len);
+    let declared_headers = cursor.varint()?;
+    for _ in 0..header_count(declared_headers, cursor.rest.len())? {
+        let header_key_len = non_negative(cursor.varint()?)?;
+        cursor.take(header_key_len)?;
+        cursor.nullable()?;
     }
-    if inside.rest.is_empty() {
+    if cursor.rest.is_empty() {
         Ok(PartialRecord { offset_delta, timestamp_delta, key_len, value_len })
     } else {
         Err(WRONG_LENGTH)
@@ -129,11 +129,11 @@ fn read_partial_from_stream(stream: &mut Stream<'_>, length: usize) -> Result<Pa
     let offset_delta = stream.varint()?;
     let key_len = stream.skip_nullable()?;
     let value_len = stream.skip_nullable()?;
-    let headers = stream.varint()?;
+    let declared_headers = stream.varint()?;
     let left = end.saturating_sub(stream.position());
-    for _ in 0..header_count(headers, usize::try_from(left).unwrap_or(usize::MAX))? {
-        let key = non_negative(stream.varint()?)?;
-        stream.skip(key)?;
+    for _ in 0..header_count(declared_headers, usize::try_from(left).unwrap_or(usize::MAX))? {
+        let header_key_len = non_negative(stream.varint()?)?;
+        stream.skip(header_key_len)?;
         stream.skip_nullable()?;
     }
     if stream.position() == end {

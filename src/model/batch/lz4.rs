@@ -57,23 +57,23 @@ impl Frame {
         if take(rest, 4)? != MAGIC {
             return Err(invalid("not an lz4 frame"));
         }
-        let described = *rest;
+        let after_magic = *rest;
         let flags = take(rest, 2)?;
-        let (flags, size) = (flags.first().copied().unwrap_or(0), flags.last().copied().unwrap_or(0));
+        let (flags, size_byte) = (flags.first().copied().unwrap_or(0), flags.last().copied().unwrap_or(0));
         // Require version 1, independent blocks, no reserved bits, no dictionary, and a block size from 64 KiB to 4
         // MiB.
-        if flags & 0b1110_0011 != 0b0110_0000 || size & 0b1000_1111 != 0 || size >> 4 < 4 {
+        if flags & 0b1110_0011 != 0b0110_0000 || size_byte & 0b1000_1111 != 0 || size_byte >> 4 < 4 {
             return Err(invalid("an lz4 frame that Kafka's Java clients cannot read"));
         }
         if flags & 0b1000 != 0 {
             take(rest, 8)?;
         }
-        let descriptor = described.get(..described.len() - rest.len()).unwrap_or_default();
+        let descriptor = after_magic.get(..after_magic.len() - rest.len()).unwrap_or_default();
         if take(rest, 1)? != [(hash(descriptor) >> 8) as u8] {
-            return Err(invalid("wrong checksum of an lz4 frame header"));
+            return Err(invalid("lz4 frame header checksum mismatch"));
         }
         Ok(Self {
-            block_max: 1 << (2 * (size >> 4) + 8),
+            block_max: 1 << (2 * (size_byte >> 4) + 8),
             has_block_checksums: flags & 0b1_0000 != 0,
             has_content_checksum: flags & 0b100 != 0,
         })
@@ -104,7 +104,7 @@ impl Frame {
             out.truncate(written);
         }
         if self.has_block_checksums && take_u32(rest)? != hash(block) {
-            return Err(invalid("wrong checksum of an lz4 block"));
+            return Err(invalid("lz4 block checksum mismatch"));
         }
         Ok(true)
     }
@@ -163,17 +163,17 @@ mod tests {
     fn frames_are_read_and_rejected_as_in_java() {
         let text: Vec<u8> = (0..200_000u32).flat_map(|n| (n / 7).to_le_bytes()).collect();
         let info = || FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
-        let plain = frame(info(), &text);
+        let valid = frame(info(), &text);
         for info in [info().content_checksum(true), info().block_checksums(true), info().content_size(Some(800_000))] {
             assert_eq!(read(&frame(info, &text)).as_deref(), Ok(&text[..]));
         }
-        assert_eq!(read(&[&plain, b"behind the end".as_slice()].concat()).as_deref(), Ok(&text[..]));
+        assert_eq!(read(&[&valid, b"after the end mark".as_slice()].concat()).as_deref(), Ok(&text[..]));
         assert_eq!(read(&frame(info(), b"")).as_deref(), Ok(b"".as_slice()));
         // The following frames are rejected, as they are by Kafka's Java decoder.
         let linked = FrameInfo::new().block_mode(BlockMode::Linked).block_size(BlockSize::Max64KB);
         assert_eq!(read(&frame(linked, &text)), Err(io::ErrorKind::InvalidData));
-        assert_eq!(read(&plain[..plain.len() - 4]), Err(io::ErrorKind::UnexpectedEof), "the end mark is required");
-        let mut damaged = plain.clone();
+        assert_eq!(read(&valid[..valid.len() - 4]), Err(io::ErrorKind::UnexpectedEof), "the end mark is required");
+        let mut damaged = valid.clone();
         damaged[6] ^= 1;
         assert_eq!(read(&damaged), Err(io::ErrorKind::InvalidData), "a wrong header checksum should be rejected");
         assert_eq!(read(b"\x02\x21\x4c\x18\x05\0\0\0\x40text"), Err(io::ErrorKind::InvalidData), "a legacy frame");

@@ -14,8 +14,9 @@ pub fn patch_base_offset_and_epoch(batch: &mut [u8], base_offset: Offset, epoch:
 }
 
 /// Sets the timestamp type and the largest timestamp, and updates the CRC (`DefaultRecordBatch.setMaxTimestamp`).
-/// `batch` must be exactly one batch. Does nothing if `batch` is shorter than a header. Clears undefined attribute
-/// bits, as Kafka does.
+/// Also clears undefined attribute bits, as Kafka does.
+///
+/// `batch` must be exactly one batch. Does nothing if `batch` is shorter than a header.
 pub fn patch_max_timestamp(batch: &mut [u8], timestamp_type: TimestampType, max: Timestamp) {
     if batch.len() < HEADER_LENGTH {
         return;

@@ -71,20 +71,20 @@ impl<'a> Record<'a> {
 
     /// Reads a record from `bytes`, which must hold exactly one record without its length prefix.
     pub(super) fn read_inside(bytes: &'a [u8]) -> Result<Self, BatchError> {
-        let mut inside = Cursor { rest: bytes };
-        inside.u8()?; // Skip the attributes byte, which Kafka does not use.
-        let timestamp_delta = inside.varlong()?;
-        let offset_delta = inside.varint()?;
-        let body = inside.rest;
-        let key = inside.nullable()?;
-        let value = inside.nullable()?;
-        let count = inside.varint()?;
-        let headers = inside.rest;
+        let mut cursor = Cursor { rest: bytes };
+        cursor.u8()?; // Skip the attributes byte, which Kafka does not use.
+        let timestamp_delta = cursor.varlong()?;
+        let offset_delta = cursor.varint()?;
+        let body = cursor.rest;
+        let key = cursor.nullable()?;
+        let value = cursor.nullable()?;
+        let count = cursor.varint()?;
+        let headers = cursor.rest;
         let count = header_count(count, headers.len())?;
         for _ in 0..count {
-            header(&mut inside)?;
+            header(&mut cursor)?;
         }
-        if !inside.rest.is_empty() {
+        if !cursor.rest.is_empty() {
             return Err(BatchError::Records("a record is longer than its fields"));
         }
         let headers = Headers { count, bytes: headers };
@@ -93,8 +93,8 @@ impl<'a> Record<'a> {
 }
 
 /// Validates the declared header count against the number of remaining bytes (`left`), and returns the count.
-pub(super) fn header_count(announced: i32, left: usize) -> Result<usize, BatchError> {
-    match usize::try_from(announced) {
+pub(super) fn header_count(declared: i32, left: usize) -> Result<usize, BatchError> {
+    match usize::try_from(declared) {
         Ok(count) if count <= left => Ok(count),
         _ => Err(BatchError::Records("invalid number of headers")),
     }
@@ -110,8 +110,9 @@ pub struct Payload<'a> {
 /// Returns the records of `batch`, decompressed if necessary.
 ///
 /// # Errors
-/// [`BatchError::TooLarge`] as soon as they exceed `limit` bytes; memory is allocated only for bytes that were really
-/// decompressed. [`BatchError::Decompress`] for damaged bytes, [`BatchError::Compression`] for an unknown codec.
+/// [`BatchError::TooLarge`] as soon as decompression yields more than `limit` bytes; memory is allocated only for
+/// bytes that were really decompressed. [`BatchError::Decompress`] for damaged bytes, [`BatchError::Compression`] for
+/// an unknown codec.
 pub fn payload<'a>(batch: &Batch<'a>, limit: usize) -> Result<Payload<'a>, BatchError> {
     let bytes = match batch.compression()? {
         Compression::None => Cow::Borrowed(batch.payload()),

@@ -36,6 +36,7 @@ impl<'a> Stream<'a> {
         if self.at < self.filled { Ok(false) } else { self.refill() }
     }
 
+    /// Reads the next bytes into the window. Returns true if the stream has ended.
     fn refill(&mut self) -> Result<bool, BatchError> {
         self.before += self.filled as u64;
         self.at = 0;

@@ -1,4 +1,4 @@
-//! Batches written by Java, round trips, and malformed bytes.
+//! Tests of record batches: round trips, malformed bytes, and batches written by Java.
 
 mod golden;
 mod hostile;

@@ -44,12 +44,12 @@ impl Writer {
 
 impl Write for Writer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let step = bytes.len().min(BLOCK - self.block.len());
-        self.block.extend_from_slice(&bytes[..step]);
+        let len = bytes.len().min(BLOCK - self.block.len());
+        self.block.extend_from_slice(&bytes[..len]);
         if self.block.len() == BLOCK {
             self.end_block()?;
         }
-        Ok(step)
+        Ok(len)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -109,9 +109,9 @@ impl Read for Reader<'_> {
             self.block.truncate(written);
             self.at = 0;
         }
-        let step = out.len().min(self.block.len() - self.at);
-        out[..step].copy_from_slice(&self.block[self.at..self.at + step]);
-        self.at += step;
-        Ok(step)
+        let len = out.len().min(self.block.len() - self.at);
+        out[..len].copy_from_slice(&self.block[self.at..self.at + len]);
+        self.at += len;
+        Ok(len)
     }
 }

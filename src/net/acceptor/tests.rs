@@ -55,9 +55,9 @@ fn serve(limits: Limits, chunks: Vec<Chunk>) -> Server {
 }
 
 impl Server {
-    async fn client(&self, first: &[u8]) -> TcpStream {
+    async fn client(&self, first_bytes: &[u8]) -> TcpStream {
         let mut client = TcpStream::connect(self.address).await.unwrap();
-        client.write_all(first).await.unwrap();
+        client.write_all(first_bytes).await.unwrap();
         client
     }
 }
@@ -84,8 +84,8 @@ async fn a_client_in_the_handshake_does_not_count_as_connected_or_delay_others()
     let start = monotonic();
     let server = serve(Limits { max_connections: 1, ..Limits::default() }, vec![]);
     let mut silent = server.client(&[]).await;
-    let mut wrong = server.client(b"GET / HTTP/1.1").await;
-    assert!(is_closed(&mut wrong).await);
+    let mut http_client = server.client(b"GET / HTTP/1.1").await;
+    assert!(is_closed(&mut http_client).await);
     let mut honest = server.client(&[HELLO]).await;
     send(&mut honest, b"hello").await;
     assert_eq!(receive(&mut honest, 9).await, b"\0\0\0\x05hello");
@@ -144,7 +144,7 @@ async fn a_few_addresses_cannot_take_all_handshake_slots() {
     for host in [[2; 6], [3; 6], [4; 6]].concat() {
         silent.push(client_at(host).await);
     }
-    // The second client has to wait for the slot of the first.
+    // The second honest client has to wait for the handshake slot of the first.
     for mut honest in [client_at(5).await, client_at(5).await] {
         honest.write_all(&[HELLO]).await.unwrap();
         send(&mut honest, b"hello").await;
@@ -154,7 +154,7 @@ async fn a_few_addresses_cannot_take_all_handshake_slots() {
 }
 
 #[tokio::test]
-async fn handshakes_count_towards_the_limit_of_their_address() {
+async fn handshakes_count_towards_max_connections_per_ip() {
     let server = serve(Limits { max_connections_per_ip: 2, ..Limits::default() }, vec![]);
     let mut first_bytes = *b"?\0\0\0\x05hello";
     scramble(&mut first_bytes);

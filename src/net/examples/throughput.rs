@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use net::{BoundListeners, Chunk, Frame, Limits, ListenerSpec, PeerInfo, RequestOutcome, Response, Service};
 
-/// Responds to every frame with 4 bytes.
+/// Responds to every frame with a frame that has a 4-byte body.
 struct Sink;
 
 impl Service for Sink {
@@ -40,7 +40,7 @@ async fn main() -> std::io::Result<()> {
         (1_000_000, 5, 8_000),
         (10_000_000, 2, 800),
     ] {
-        let cpu = cpu_us();
+        let cpu_before = cpu_us();
         let start = host::clock::monotonic();
         let client = host::task::spawn_thread("client", move || drive(address, size, in_flight, requests))?;
         let client_us = host::task::blocking(move || client.join())
@@ -49,8 +49,8 @@ async fn main() -> std::io::Result<()> {
             .map_err(|_| std::io::Error::other("the client panicked"))??;
         let elapsed_us = start.elapsed_us().max(1) as f64;
         let rate = requests as f64 * 1e6 / elapsed_us;
-        let each = (cpu_us() - cpu - client_us) as f64 / requests as f64;
-        println!("{size:>10} {in_flight:>9} {rate:>11.0} {:>10.0} {each:>10.2}", rate * size as f64 / 1e6);
+        let server_us_each = (cpu_us() - cpu_before - client_us) as f64 / requests as f64;
+        println!("{size:>10} {in_flight:>9} {rate:>11.0} {:>10.0} {server_us_each:>10.2}", rate * size as f64 / 1e6);
     }
     Ok(())
 }

@@ -1,4 +1,6 @@
 //! Tests that request frames are read whole, and that responses are sent in request order.
+//!
+//! An echoed response starts with the request's type byte: `e` for `ECHO`, `z` for `LAST`.
 
 mod common;
 
@@ -39,16 +41,16 @@ async fn frames_with_sizes_around_buffer_boundaries_arrive_complete() {
         boundaries.into_iter().flat_map(|boundary| [boundary - 6, boundary - 5, boundary - 1, boundary, boundary + 1])
     {
         let content: Vec<u8> = (0..size).map(|i| (i ^ i >> 8 ^ i >> 16) as u8).collect();
-        let whole = [request(ECHO, &content), request(ECHO, b"and a small one")].concat();
+        let frames = [request(ECHO, &content), request(ECHO, b"and a small one")].concat();
         let (mut read, mut write) = client.0.split();
         let reading = async {
-            let mut got = vec![0; whole.len()];
+            let mut got = vec![0; frames.len()];
             tokio::io::AsyncReadExt::read_exact(&mut read, &mut got).await.unwrap();
             got
         };
-        let (got, sent) = tokio::join!(reading, tokio::io::AsyncWriteExt::write_all(&mut write, &whole));
+        let (got, sent) = tokio::join!(reading, tokio::io::AsyncWriteExt::write_all(&mut write, &frames));
         sent.unwrap();
-        assert!(got == whole, "a payload of {size} bytes should be echoed unchanged");
+        assert!(got == frames, "a payload of {size} bytes should be echoed unchanged");
     }
     setup.until(|stats| stats.request_bytes == 0 && stats.response_bytes == 0).await;
 }
@@ -105,7 +107,7 @@ async fn the_request_size_limit_can_be_lowered_per_connection() {
 }
 
 #[test]
-fn a_client_that_never_stops_sending_gets_its_response() {
+fn a_client_that_sends_without_pause_gets_its_response() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let limits = Limits { requests_in_flight: usize::MAX, request_bytes_in_flight: u64::MAX, ..Limits::default() };
     // Use a large socket buffer to avoid short reads, which make Tokio assume that the socket is drained.

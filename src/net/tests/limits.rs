@@ -94,7 +94,7 @@ async fn small_requests_are_read_while_the_memory_for_large_ones_is_used_up() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_does_not_read_responses_is_disconnected_and_its_memory_released() {
-    for (limits, patience) in [
+    for (limits, timeout_secs) in [
         (Limits::default(), 600),
         (Limits { response_bytes: 512 << 10, ..Limits::default() }, 5),
         (Limits { connections_max_idle_ms: 20_000, ..Limits::default() }, 20),
@@ -108,7 +108,7 @@ async fn a_client_that_does_not_read_responses_is_disconnected_and_its_memory_re
         setup.until(|stats| stats.response_bytes > 600 << 10).await;
         // The client has asked for about 25 MiB of responses. Check that the server buffers only a small part of them.
         assert!(setup.server.stats().response_bytes < 2 << 20);
-        let time_limit = Duration::from_secs(patience + 2);
+        let time_limit = Duration::from_secs(timeout_secs + 2);
         tokio::time::timeout(time_limit, async {
             while setup.server.stats().connections > 0 {
                 tokio::time::sleep(Duration::from_millis(100)).await;
@@ -116,7 +116,7 @@ async fn a_client_that_does_not_read_responses_is_disconnected_and_its_memory_re
         })
         .await
         .unwrap();
-        assert!(start.elapsed() >= Duration::from_secs(patience), "{patience}: {:?}", start.elapsed());
+        assert!(start.elapsed() >= Duration::from_secs(timeout_secs), "{timeout_secs}: {:?}", start.elapsed());
         assert_eq!(setup.server.stats(), net::Stats::default());
     }
 }
@@ -125,13 +125,13 @@ async fn a_client_that_does_not_read_responses_is_disconnected_and_its_memory_re
 async fn idle_connections_are_closed_unless_they_wait_for_a_response() {
     let setup = serve(Limits::default());
     let mut silent = setup.client().await;
-    let mut half = setup.client().await;
-    half.raw(&[0, 0]).await;
+    let mut partial_frame = setup.client().await;
+    partial_frame.raw(&[0, 0]).await;
     let mut waiting = setup.client().await;
     waiting.send(LATER, &[1]).await;
     setup.service.handled(1).await;
     let start = Instant::now();
-    assert_eq!((silent.drain().await, half.drain().await), (0, 0));
+    assert_eq!((silent.drain().await, partial_frame.drain().await), (0, 0));
     let elapsed_ms = start.elapsed().as_millis();
     assert!((599_000..700_000).contains(&elapsed_ms), "{elapsed_ms}");
     tokio::time::sleep(Duration::from_secs(3_600)).await;
@@ -211,20 +211,20 @@ async fn stopping_the_server_waits_for_pending_responses_within_the_grace_period
 async fn clients_must_authenticate_in_time() {
     let setup = serve_on(Limits { login_ms: 200, ..Limits::default() }, &[("PLAINTEXT", false), ("SASL", false)]);
     let mut honest = setup.client().await;
-    for half_a_frame in [&[][..], &[0, 0]] {
+    for sent in [&[][..], &[0, 0]] {
         let mut client = setup.client_of(1).await;
-        client.raw(half_a_frame).await;
+        client.raw(sent).await;
         assert_eq!(client.response().await, None);
     }
     assert!(honest.echo(b"authenticated").await);
 }
 
 #[tokio::test]
-async fn a_reauthentication_may_wait_behind_a_delayed_response() {
+async fn a_reauthentication_does_not_time_out_behind_a_delayed_response() {
     let setup = serve_on(Limits { login_ms: 200, ..Limits::default() }, &[("PLAINTEXT", false), ("SASL", false)]);
     let mut client = setup.client().await;
     client.send(LATER, &[1]).await;
-    // Start to re-authenticate, which limits the size of requests again.
+    // Simulate a re-authentication: `SHORT` sets a request size limit, which marks an authentication as pending.
     client.send(SHORT, &[9]).await;
     setup.service.handled(2).await;
     // Let `login_ms` elapse: open a new SASL connection and wait for the server to close it.

@@ -19,9 +19,9 @@ async fn idle_connections_are_small() {
         assert!(client.echo(&[7; 3_000]).await);
         clients.push(client);
     }
-    let each = (resident_bytes() - before) / CONNECTIONS;
+    let average = (resident_bytes() - before) / CONNECTIONS;
     // The 10 KiB limit covers both ends of a connection, because the clients run in this process too.
-    assert!(each < 10 << 10, "an idle connection should use less than 10 KiB, but uses {each} bytes");
+    assert!(average < 10 << 10, "an idle connection should use less than 10 KiB, but uses {average} bytes");
     assert_eq!(setup.server.stats().request_bytes, 0);
 }
 

@@ -8,7 +8,7 @@ use common::*;
 use net::Limits;
 use tokio::time::Instant;
 
-/// A throttle time that outlasts any test: 20 seconds, in tenths of a second.
+/// A throttle time that outlasts any test, in units of 100 ms.
 const LONG: u8 = 200;
 
 #[tokio::test]
@@ -21,7 +21,7 @@ async fn a_throttled_response_mutes_only_its_connection() {
     for _ in 0..100 {
         assert!(other.echo(b"at once").await);
     }
-    assert_eq!(*setup.service.handled.borrow(), 101);
+    assert_eq!(*setup.service.handled.borrow(), 101, "the request sent while muted should not be handled");
 }
 
 #[tokio::test]
@@ -61,6 +61,7 @@ async fn a_muted_connection_ends_when_the_client_disconnects_or_the_server_stops
         }
         clients.push(client);
     }
+    // Disconnect the two clients that sent a request while muted.
     clients.truncate(1);
     setup.until(|stats| stats.connections == 1).await;
     assert_eq!(*setup.service.handled.borrow(), 5, "requests sent before a disconnect should be handled");

@@ -24,14 +24,14 @@ pub(crate) enum InvalidBatches {
 }
 
 /// Returns the whole batches at the start of `bytes`. Their offsets must be contiguous from `log_end`, and their epochs
-/// must neither decrease nor exceed `epoch`. A partial batch after them is ignored, since a fetch response may end with
-/// one.
+/// must neither decrease nor exceed `leader_epoch`. A partial batch after them is ignored, since a fetch response may
+/// end with one.
 pub(crate) fn check_batches(
     bytes: &Bytes,
     log_end: OffsetAndEpoch,
-    epoch: LeaderEpoch,
+    leader_epoch: LeaderEpoch,
 ) -> Result<Bytes, InvalidBatches> {
-    let (mut next, mut last, mut len) = (log_end.end, log_end.epoch, 0);
+    let (mut next, mut last_epoch, mut len) = (log_end.end, log_end.epoch, 0);
     for batch in Batches::new(bytes) {
         let batch = match batch {
             Err(BatchError::Truncated) if len > 0 => break,
@@ -42,10 +42,10 @@ pub(crate) fn check_batches(
         if from != next || to < from {
             return Err(InvalidBatches::Offsets { from, to, end: next });
         }
-        if found < last || found > epoch {
-            return Err(InvalidBatches::Epoch { at: from, found, least: last, most: epoch });
+        if found < last_epoch || found > leader_epoch {
+            return Err(InvalidBatches::Epoch { at: from, found, least: last_epoch, most: leader_epoch });
         }
-        (next, last) = (batch.next_offset(), found);
+        (next, last_epoch) = (batch.next_offset(), found);
         len += batch.len();
     }
     Ok(bytes.slice(..len))

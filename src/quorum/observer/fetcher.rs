@@ -28,9 +28,9 @@ pub(super) struct Fetcher {
     snapshot_max_bytes: usize,
     /// The snapshot that is being fetched. An interrupted download resumes where it stopped.
     incoming: Option<Incoming>,
-    /// The latest backoff in milliseconds; `None` unless fetches are failing.
+    /// The latest backoff in milliseconds; `None` while fetches succeed.
     failing: Option<u64>,
-    /// The backoff before the next request, in milliseconds.
+    /// The backoff before the next request, in milliseconds. Set only if the previous request failed.
     wait: Option<u64>,
     next_housekeeping: Instant,
 }
@@ -135,13 +135,13 @@ impl Fetcher {
             )));
         }
         self.status.send_if_modified(|status| {
-            let new = status.leader != leader || status.epoch != epoch;
+            let changed = status.leader != leader || status.epoch != epoch;
             (status.leader, status.epoch) = (leader, epoch);
-            new
+            changed
         });
         let replica = self.replica.clone();
-        let wanted = blocking(move || replica.apply(response, requested)).await?;
-        let Some(id) = wanted else {
+        let needed_snapshot = blocking(move || replica.apply(response, requested)).await?;
+        let Some(id) = needed_snapshot else {
             self.incoming = None;
             return Ok(());
         };
@@ -159,8 +159,8 @@ impl Fetcher {
     async fn on_snapshot_chunk(&mut self, chunk: SnapshotChunk) -> Result<(), ApplyError> {
         let Some(mut incoming) = self.incoming.take() else { return Ok(()) };
         let received = incoming.download.received().saturating_add(chunk.bytes.len() as u64);
-        let fits = incoming.size.is_none_or(|size| size == chunk.size) && received <= chunk.size;
-        if !fits || chunk.bytes.is_empty() || chunk.bytes.len() > self.snapshot_max_bytes {
+        let is_size_consistent = incoming.size.is_none_or(|size| size == chunk.size) && received <= chunk.size;
+        if !is_size_consistent || chunk.bytes.is_empty() || chunk.bytes.len() > self.snapshot_max_bytes {
             // Earlier chunks may be corrupt too, so drop `incoming`, which makes the download start over.
             return Err(ApplyError::BadResponse(format!(
                 "invalid chunk of {} bytes at position {} of snapshot {} (total size {} bytes)",

@@ -31,8 +31,7 @@ pub(super) fn open(
     Ok((state_machine, QuorumState::read(&dir)?))
 }
 
-/// Returns true if the log continues the snapshot. The log is stale if it ends before the snapshot does, or if it has a
-/// different epoch at the snapshot's last offset.
+/// Returns false if the log ends before the snapshot does, or has a different epoch at the snapshot's last offset.
 fn continues_snapshot(log: &MetadataLog, id: SnapshotId) -> bool {
     let last = id.end.plus(-1);
     log.end() >= id.end && (last < log.start() || log.reader().epoch_at(last).is_none_or(|epoch| epoch == id.epoch))

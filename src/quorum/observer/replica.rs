@@ -85,10 +85,10 @@ impl LogReplica {
         epoch: LeaderEpoch,
         committed: Offset,
     ) -> Result<(), ApplyError> {
-        let whole = uncommitted::check_batches(bytes, requested, epoch)
+        let batches = uncommitted::check_batches(bytes, requested, epoch)
             .map_err(|invalid| ApplyError::BadResponse(invalid.to_string()))?;
         let mut state_machine = self.state_machine.lock();
-        state_machine.append_uncommitted(&whole)?;
+        state_machine.append_uncommitted(&batches)?;
         // The leader found no divergence at the fetch position, so commit everything below its high watermark.
         let applied = state_machine.commit_upto(committed)?.then(|| state_machine.applied());
         drop(state_machine);
@@ -101,17 +101,17 @@ impl LogReplica {
     fn truncate(&self, epoch: LeaderEpoch, end: Offset) -> Result<(), ApplyError> {
         let mut state_machine = self.state_machine.lock();
         let (log_end, applied) = (state_machine.log_end(), state_machine.mark().position);
-        let to = state_machine.truncation_point(epoch, end)?;
-        if to < applied.end {
-            return Err(ApplyError::Fatal(diverged(&state_machine, to)));
+        let new_end = state_machine.truncation_point(epoch, end)?;
+        if new_end < applied.end {
+            return Err(ApplyError::Fatal(diverged(&state_machine, new_end)));
         }
-        if to >= log_end.end {
+        if new_end >= log_end.end {
             let what =
                 format!("nothing to truncate: diverging epoch {epoch} ends at {end}, and the local log ends at ");
             return Err(ApplyError::BadResponse(format!("{what}{} in epoch {}", log_end.end, log_end.epoch)));
         }
-        tracing::info!(from = to.0, end = log_end.end.0, "truncated uncommitted metadata");
-        Ok(state_machine.truncate_to(to, host::clock::now())?)
+        tracing::info!(from = new_end.0, end = log_end.end.0, "truncated uncommitted metadata");
+        Ok(state_machine.truncate_to(new_end, host::clock::now())?)
     }
 
     /// Checks that a snapshot is newer than the applied records.
@@ -135,7 +135,7 @@ impl LogReplica {
         SnapshotDownload::begin(&dir, Mark { position, ..Mark::default() })
     }
 
-    /// Replaces the log with a complete snapshot.
+    /// Replaces the log with a fully downloaded snapshot.
     pub(super) fn install(&self, download: SnapshotDownload) -> Result<(), ApplyError> {
         let snapshot =
             download.finish(&self.state_machine, |_, _| Ok(())).map_err(|e| ApplyError::BadResponse(e.to_string()))?;
@@ -155,13 +155,13 @@ impl LogReplica {
             (state_machine.dir().to_owned(), state_machine.kraft_state().0.kraft_version > 0)
         };
         let mut state = self.state.lock();
-        let voted = state.as_ref().filter(|state| state.epoch == epoch);
+        let same_epoch = state.as_ref().filter(|state| state.epoch == epoch);
         let new = QuorumState {
             leader,
             epoch,
             // Keep any vote that this node cast in this epoch as a controller, so that it cannot vote twice.
-            voted: voted.map_or(NodeId::NONE, |state| state.voted),
-            voted_directory: voted.map_or(DirectoryId::ZERO, |state| state.voted_directory),
+            voted: same_epoch.map_or(NodeId::NONE, |state| state.voted),
+            voted_directory: same_epoch.map_or(DirectoryId::ZERO, |state| state.voted_directory),
             static_voters: (!dynamic).then(|| self.static_voters.clone()),
         };
         if state.as_ref() != Some(&new) {

@@ -1,4 +1,4 @@
-//! The election timer, with pre-votes. openraft counts the votes, and persists this voter's vote.
+//! The election timer: decides when this voter starts an election. openraft then runs the election.
 //!
 //! A voter asks for pre-votes before it starts a term (KIP-996), so that a voter that rejoins after a network partition
 //! does not depose the leader.
@@ -10,7 +10,8 @@
 //! 3. *Pre-vote*: it continues if a majority grants the pre-vote, and otherwise backs off again.
 //! 4. *Candidate*: it becomes the leader if it wins the election, and otherwise backs off again.
 //!
-//! A voter that receives EndQuorumEpoch from the leader skips the backoff and the pre-vote.
+//! A voter that receives EndQuorumEpoch from the leader skips the backoff and the pre-vote. It becomes a candidate as
+//! soon as the leader lease expires.
 
 use std::sync::Arc;
 
@@ -49,7 +50,7 @@ impl ElectionTimer {
         let mut was_late = false;
         loop {
             // Poll the timer first, so that frequent wakeups do not postpone an election.
-            let is_time = tokio::select! {
+            let timer_fired = tokio::select! {
                 biased;
                 () = task::sleep_until(next) => true,
                 () = self.wake.notified() => false,
@@ -57,7 +58,7 @@ impl ElectionTimer {
             let now = clock::monotonic();
             // A late timer means that the process was paused or overloaded, so heartbeats may be waiting unread.
             // Postpone the election once, so that those heartbeats can be read first.
-            was_late = is_time && !was_late && now.ms_since(next) > election.heartbeat_ms();
+            was_late = timer_fired && !was_late && now.ms_since(next) > election.heartbeat_ms();
             if was_late {
                 next = now.plus_ms(election.heartbeat_ms() * 2);
                 continue;
@@ -70,29 +71,30 @@ impl ElectionTimer {
                 continue;
             }
             let leader = raft.server_metrics().borrow().current_leader.map(node_id);
-            let silence = self.leader_timeout_ms(leader);
-            let yields_to = self.yields_to.lock().map(|(until, _)| until).filter(|until| *until > now);
-            let in_time = self.peers.last_leader_message().map(|heard| heard.plus_ms(silence)).filter(|end| *end > now);
+            let timeout_ms = self.leader_timeout_ms(leader);
+            let yields_until = self.yields_to.lock().map(|(until, _)| until).filter(|until| *until > now);
+            let leader_deadline =
+                self.peers.last_leader_message().map(|heard| heard.plus_ms(timeout_ms)).filter(|end| *end > now);
             if serve::is_leader(raft) {
                 next = now.plus_ms(election.leader_timeout_ms(0));
-            } else if let (Some(end), None) = (in_time, stand_at) {
+            } else if let (Some(end), None) = (leader_deadline, stand_at) {
                 next = end.plus_ms(self.backoff_ms(leader));
-            } else if let (Some(until), None) = (yields_to, stand_at) {
+            } else if let (Some(until), None) = (yields_until, stand_at) {
                 next = until.plus_ms(self.backoff_ms(leader));
-            } else if let (false, None) = (is_time, stand_at) {
+            } else if let (false, None) = (timer_fired, stand_at) {
                 // `suspect()` woke this task before the timer fired. Back off before the pre-vote: the other voters
                 // notice a dead leader at the same moment, and votes of the previous election may still be in flight.
                 next = next.min(now.plus_ms(self.backoff_ms(leader)).max(votes_until));
             } else {
-                let stands = stand_at.is_some() || self.pre_vote(raft).await && !self.must_yield();
+                let starts_election = stand_at.is_some() || self.pre_vote(raft).await && !self.must_yield();
                 *self.stand_at.lock() = None;
-                if stands {
+                if starts_election {
                     tracing::info!(node = self.peers.me.0, "starting an election for the active controller");
                     if raft.trigger().elect().await.is_err() {
                         return;
                     }
                 }
-                let pause = if stands { self.peers.votes_ms() } else { election.heartbeat_ms() };
+                let pause = if starts_election { self.peers.votes_ms() } else { election.heartbeat_ms() };
                 votes_until = clock::monotonic().plus_ms(pause);
                 next = votes_until.plus_ms(self.backoff_ms(leader));
             }
@@ -121,15 +123,15 @@ impl ElectionTimer {
         let voters = &self.peers.voters;
         let spread = self.peers.spread_ms();
         let place = |node: NodeId| voters.iter().position(|voter| *voter == node).unwrap_or(0);
-        let behind = leader.map_or(0, |leader| place(leader) + 1);
-        let turn = (place(self.peers.me) + voters.len() - behind % voters.len().max(1)) % voters.len().max(1);
+        let first_place = leader.map_or(0, |leader| place(leader) + 1);
+        let turn = (place(self.peers.me) + voters.len() - first_place % voters.len().max(1)) % voters.len().max(1);
         let slot = spread / voters.len().max(1) as u64;
         slot * turn as u64 + host::random::below(slot / 2 + 1)
     }
 
     /// Grants or denies a pre-vote. Granted if this voter has no leader, and the candidate's log is at least as up to
     /// date as its own.
-    pub(crate) fn grant_pre_vote(&self, raft: &Raft, other: NodeId, term: u64, last: Option<LogId>) -> bool {
+    pub(crate) fn grant_pre_vote(&self, raft: &Raft, candidate: NodeId, term: u64, last: Option<LogId>) -> bool {
         let now = clock::monotonic();
         let leader = raft.server_metrics().borrow().current_leader.map(node_id);
         let timeout = match leader {
@@ -137,12 +139,12 @@ impl ElectionTimer {
             _ => self.peers.leader_timeout_ms() * 3 / 4,
         };
         let has_leader = self.peers.last_leader_message().is_some_and(|heard| now.ms_since(heard) < timeout);
-        let known = raft.server_metrics().borrow().vote.leader_id.term;
+        let current_term = raft.server_metrics().borrow().vote.leader_id.term;
         let leads = serve::is_leader(raft) && self.peers.majority_within(now, self.peers.leader_timeout_ms());
-        let grants = !has_leader && !leads && term >= known && last >= self.journal.last();
+        let grants = !has_leader && !leads && term >= current_term && last >= self.journal.last();
         if grants {
             // Defer to this candidate to avoid a split vote, but only briefly, since it may fail.
-            *self.yields_to.lock() = Some((now.plus_ms(self.peers.spread_ms() / 2), other));
+            *self.yields_to.lock() = Some((now.plus_ms(self.peers.spread_ms() / 2), candidate));
         }
         grants
     }
@@ -151,14 +153,14 @@ impl ElectionTimer {
     /// not become a candidate, to avoid a split vote.
     fn must_yield(&self) -> bool {
         let now = clock::monotonic();
-        self.yields_to.lock().is_some_and(|(until, other)| until > now && other < self.peers.me)
+        self.yields_to.lock().is_some_and(|(until, candidate)| until > now && candidate < self.peers.me)
     }
 
     /// Handles a resigning leader's request that this voter succeed it. The election starts when the leader lease
     /// expires, since the other voters grant no vote before then.
     pub(crate) fn on_end_quorum_epoch(&self, raft: &Raft, from: NodeId, term: u64) {
-        let known = raft.server_metrics().borrow().clone();
-        if known.current_leader == Some(raft_id(from)) && known.vote.leader_id.term == term {
+        let metrics = raft.server_metrics().borrow().clone();
+        if metrics.current_leader == Some(raft_id(from)) && metrics.vote.leader_id.term == term {
             let lease = self.peers.election.lease_ms();
             *self.stand_at.lock() = Some(clock::monotonic().plus_ms(lease + 10));
             self.wake.notify_one();

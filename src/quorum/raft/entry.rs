@@ -26,7 +26,7 @@ pub(crate) struct Proposal {
 }
 
 impl Proposal {
-    /// Checks the batches: they must be whole, contiguous and of one epoch.
+    /// Creates a proposal from batches, which must be whole, contiguous and of one epoch.
     pub(crate) fn new(bytes: Bytes) -> Result<Self, Malformed> {
         let mut span: Option<(Offset, Offset, LeaderEpoch)> = None;
         let mut length = 0;
@@ -37,7 +37,9 @@ impl Proposal {
             let (base, next, epoch) = (batch.base_offset(), batch.next_offset(), batch.leader_epoch());
             span = match span {
                 None if base.0 >= 0 && next > base && epoch.0 >= 0 => Some((base, next, epoch)),
-                Some((first, end, of)) if base == end && next > base && epoch == of => Some((first, next, of)),
+                Some((first, end, span_epoch)) if base == end && next > base && epoch == span_epoch => {
+                    Some((first, next, span_epoch))
+                }
                 _ => return Err(Malformed),
             };
         }
@@ -160,7 +162,7 @@ mod tests {
         Proposal::new([batch(10), batch(11)].concat().into()).unwrap()
     }
 
-    fn round(entry: &Entry) {
+    fn assert_round_trip(entry: &Entry) {
         let mut out = Writer::default();
         encode(entry, &mut out);
         let mut from = Reader(&out.0);
@@ -177,7 +179,7 @@ mod tests {
         assert_eq!((proposal.base, proposal.end, proposal.epoch), (Offset(10), Offset(12), LeaderEpoch(3)));
         let members = Membership::new(vec![BTreeSet::from([1, 2, 3])], BTreeSet::from([1, 2, 3, 9]));
         for payload in [EntryPayload::Blank, EntryPayload::Normal(proposal), EntryPayload::Membership(members)] {
-            round(&Entry { log_id: log_id(3, 77), payload });
+            assert_round_trip(&Entry { log_id: log_id(3, 77), payload });
         }
     }
 

@@ -1,8 +1,9 @@
 //! The leader's heartbeats. They use a separate connection from replication, so that large transfers do not delay them.
 //! They also keep each voter's commit index up to date.
 //!
-//! A heartbeat is an empty AppendEntries. Its commit index comes from openraft, which does not respond while the disk
-//! hangs. A leader with a hung disk therefore sends no heartbeats, and the other voters elect a leader that can write.
+//! A heartbeat is an empty AppendEntries. The leader first asks openraft for the commit index, and that call does not
+//! return while the disk hangs. A leader with a hung disk therefore sends no heartbeats, and the other voters elect a
+//! leader that can write.
 //!
 //! A voter that receives heartbeats denies pre-votes, so a leader that reaches only a minority could block the election
 //! of its successor. Such a leader therefore alternates between sending heartbeats and pausing for the length of an
@@ -18,7 +19,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::{Journal, Message, Peers, Raft, raft_id};
 
-/// Maximum number of heartbeats in flight per voter.
+/// No heartbeats are sent while the total in flight is at least this number times the number of voters.
 const UNANSWERED: usize = 32;
 
 /// Sends heartbeats while this voter is the leader.

@@ -46,7 +46,7 @@ impl SubAssign<Duration> for Instant {
 impl Sub for Instant {
     type Output = Duration;
 
-    /// Returns the time since `earlier`; zero if `earlier` is the later one.
+    /// Returns the time since `earlier`, or zero if `earlier` is after `self`.
     fn sub(self, earlier: Self) -> Duration {
         self.0.duration_since(earlier.0)
     }

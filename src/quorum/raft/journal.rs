@@ -45,8 +45,8 @@ struct Memory {
 }
 
 impl Journal {
-    /// Opens the journal of a directory, and truncates a torn write at its end. Ignores entries up to `base`.
-    /// Fails with `InvalidData` if the journal is damaged anywhere else.
+    /// Opens the journal of a directory, and truncates a torn write at its end. Ignores entries up to and including
+    /// `base`. Fails with `InvalidData` if the journal is damaged anywhere else.
     pub(crate) fn open(dir: &Path, base: (Option<LogId>, OffsetAndEpoch)) -> io::Result<Self> {
         Self::open_rolling(dir, base, ROLL)
     }
@@ -92,8 +92,8 @@ impl Journal {
     /// records.
     pub(crate) fn append(&self, entries: Vec<Entry>) -> io::Result<()> {
         let mut files = self.files.lock();
-        let empty = entries.iter().all(|entry| matches!(entry.payload, openraft::EntryPayload::Blank));
-        if empty && self.only_voter.load(Ordering::Relaxed) {
+        let all_blank = entries.iter().all(|entry| matches!(entry.payload, openraft::EntryPayload::Blank));
+        if all_blank && self.only_voter.load(Ordering::Relaxed) {
             files.append_deferred(&entries);
         } else {
             files.append(&entries)?;
@@ -113,16 +113,16 @@ impl Journal {
         Ok(())
     }
 
-    /// Purges entries up to `base` from memory, and deletes files that hold only such entries. The caller must already
-    /// have made their records durable.
+    /// Purges entries up to and including `base` from memory, and deletes files that hold only such entries. The caller
+    /// must already have made their records durable.
     pub(crate) fn purge_upto(&self, base: (LogId, OffsetAndEpoch)) -> io::Result<()> {
         let mut memory = self.memory.write();
         if memory.base.0 >= Some(base.0) {
             return Ok(());
         }
         memory.base = (Some(base.0), base.1);
-        let stored = memory.entries.split_off(&(base.0.index + 1));
-        memory.entries = stored;
+        let kept = memory.entries.split_off(&(base.0.index + 1));
+        memory.entries = kept;
         memory.bytes = memory.entries.values().map(|stored| entry::size(&stored.entry)).sum();
         drop(memory);
         self.files.lock().purge_upto(base.0.index)
@@ -139,8 +139,8 @@ impl Journal {
         memory.entries.last_key_value().map_or(memory.base.0, |(_, stored)| Some(stored.entry.log_id))
     }
 
-    /// Returns true if the journal has entries from the leader's term. If so, all earlier entries match the leader's
-    /// too.
+    /// Returns true if the last entry, purged or not, is from the leader's term or a later one. An entry from the
+    /// leader's term proves that all earlier entries match the leader's too.
     pub(crate) fn has_entries_since(&self, leader: &super::Vote) -> bool {
         self.last().is_some_and(|last| super::term(&last) >= leader.leader_id.term)
     }

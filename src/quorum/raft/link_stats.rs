@@ -52,10 +52,11 @@ impl LinkStats {
 
     /// Records that a small message timed out, which doubles the next timeout.
     pub(crate) fn on_timeout(&mut self, waited_ms: u64) {
+        // The timeout is four round trips, so this makes it twice `waited_ms`.
         self.round_trip_ms = Some(waited_ms / 2);
     }
 
-    /// Records the response to a transfer of `bytes`.
+    /// Records the response to a message with `bytes` bytes of Raft entries or snapshot data.
     pub(crate) fn on_transfer(&mut self, bytes: usize, took_ms: u64) {
         if took_ms > TARGET_MS.1 {
             self.message_bytes = (self.message_bytes / 2).max(MESSAGE_BYTES.1);

@@ -3,8 +3,10 @@
 //!
 //! Marks are needed because entry indexes differ from record offsets. Normally only one mark is stored, and the offsets
 //! of later entries are computed from the journal, which holds the Raft entries.
-//! While a snapshot is being installed there are two marks. While the local log is waiting to be replaced by a leader's
-//! log, the mark describes the leader's log; see [`crate::foreign_log`].
+//! While a snapshot is being installed there are two marks.
+//!
+//! A log taken over from Apache Kafka may differ from the leader's log, and must then be replaced by it. While that
+//! replacement is pending, the mark describes the leader's log; see [`crate::foreign_log`].
 
 use std::io;
 use std::path::Path;
@@ -47,8 +49,8 @@ pub(crate) struct Marks {
 /// A local log that is waiting to be replaced by a leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplacedLog {
-    /// The end of the local log when the leader's log was accepted. If the end has moved, Apache Kafka has written to
-    /// the log since.
+    /// The end of the local log when the leader's log was accepted. If the log now ends elsewhere, Apache Kafka has
+    /// run on this directory in the meantime.
     pub(crate) position: OffsetAndEpoch,
     pub(crate) stage: ReplacementStage,
 }
@@ -115,20 +117,20 @@ impl Marks {
         if from.u8()? != VERSION {
             return Err(Malformed);
         }
-        let kinds = from.u8()?;
-        let stage = match kinds >> 1 {
+        let flags = from.u8()?;
+        let stage = match flags >> 1 {
             0 => None,
             1 => Some(ReplacementStage::Started),
             2 => Some(ReplacementStage::Pending),
             3 => Some(ReplacementStage::Confirmed),
             _ => return Err(Malformed),
         };
-        let mut one = || {
+        let mut read_mark = || {
             let id = entry::decode_optional_id(&mut from)?;
             let position = OffsetAndEpoch { end: Offset(from.i64()?), epoch: LeaderEpoch(from.i32()?) };
             Ok(Mark { id, position, members: entry::decode_members(&mut from)? })
         };
-        let (base, incoming) = (one()?, if kinds & 1 == 1 { Some(one()?) } else { None });
+        let (base, incoming) = (read_mark()?, if flags & 1 == 1 { Some(read_mark()?) } else { None });
         let replaces = match stage {
             None => None,
             Some(stage) => {

@@ -31,14 +31,14 @@ pub enum MessageError {
     NotAVoter,
     /// The message's term is implausibly high. Terms must fit in Kafka's 31-bit leader epochs, so accepting it could
     /// leave no terms for future elections.
-    #[error("term {term} is too far ahead of {known}")]
+    #[error("term {term} is too far ahead of the latest known term, {known}")]
     TermTooHigh {
         /// The term of the message.
         term: u64,
         /// The latest term known here.
         known: u64,
     },
-    /// The quorum of this node has failed or is shutting down.
+    /// This voter has failed or is shutting down.
     #[error("this voter is not available")]
     Unavailable,
 }
@@ -77,7 +77,7 @@ pub(crate) enum Message {
         bytes: Bytes,
         done: bool,
     },
-    /// The receiver's latest vote, and the number of snapshot bytes received (`u64::MAX` once installed).
+    /// The responder's latest vote, and the number of snapshot bytes received (`u64::MAX` once installed).
     SnapshotResponse {
         vote: Vote,
         received: u64,
@@ -91,7 +91,8 @@ pub(crate) enum Message {
     /// must send the whole log instead.
     DivergingLog,
     /// One part of a message that is too large to send at once. `at` is the part's byte position, and `total` is the
-    /// size of the message. The last part is answered with the response to the whole message.
+    /// size of the message. All parts of a message have the same random `transfer` id. The last part is answered with
+    /// the response to the whole message.
     Part {
         vote: Vote,
         transfer: u64,
@@ -99,7 +100,7 @@ pub(crate) enum Message {
         total: u64,
         bytes: Bytes,
     },
-    /// The receiver's latest vote, and the number of message bytes that it has received.
+    /// The responder's latest vote, and the number of message bytes that it has received.
     PartResponse {
         vote: Vote,
         received: u64,
@@ -139,20 +140,20 @@ impl Message {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<(Envelope, Self), MessageError> {
-        let mut from = Reader(bytes);
-        match from.u8()? {
+        let mut reader = Reader(bytes);
+        match reader.u8()? {
             VERSION => {}
             other => return Err(MessageError::Version(other)),
         }
-        let kind = from.u8()?;
+        let kind = reader.u8()?;
         let envelope = Envelope {
-            cluster: ClusterId(from.string()?),
-            from: NodeId(from.i32()?),
-            directory: Uuid::from_bytes(from.uuid()?),
-            to: NodeId(from.i32()?),
+            cluster: ClusterId(reader.string()?),
+            from: NodeId(reader.i32()?),
+            directory: Uuid::from_bytes(reader.uuid()?),
+            to: NodeId(reader.i32()?),
         };
-        let message = Self::decode_body(kind, &mut from)?;
-        if from.0.is_empty() { Ok((envelope, message)) } else { Err(Malformed.into()) }
+        let message = Self::decode_body(kind, &mut reader)?;
+        if reader.0.is_empty() { Ok((envelope, message)) } else { Err(Malformed.into()) }
     }
 
     fn kind(&self) -> u8 {
@@ -285,13 +286,13 @@ impl Message {
 
 /// Checks that the entries are contiguous, and that their terms never decrease.
 fn check_sequence(prev: Option<&LogId>, entries: &[Entry]) -> Result<(), Malformed> {
-    let mut before = prev.copied();
+    let mut previous = prev.copied();
     for entry in entries {
-        let next = before.map_or(0, |id| id.index.saturating_add(1));
-        if entry.log_id.index != next || before.is_some_and(|id| entry.log_id.leader_id < id.leader_id) {
+        let expected_index = previous.map_or(0, |id| id.index.saturating_add(1));
+        if entry.log_id.index != expected_index || previous.is_some_and(|id| entry.log_id.leader_id < id.leader_id) {
             return Err(Malformed);
         }
-        before = Some(entry.log_id);
+        previous = Some(entry.log_id);
     }
     Ok(())
 }
@@ -398,8 +399,8 @@ mod tests {
     fn messages_are_decoded_and_truncated_ones_rejected() {
         for message in all() {
             let bytes = message.encode(&envelope());
-            let (from, back) = Message::decode(&bytes).unwrap();
-            assert_eq!((from, format!("{back:?}")), (envelope(), format!("{message:?}")));
+            let (decoded_envelope, decoded) = Message::decode(&bytes).unwrap();
+            assert_eq!((decoded_envelope, format!("{decoded:?}")), (envelope(), format!("{message:?}")));
             for cut in 0..bytes.len() {
                 assert!(Message::decode(&bytes[..cut]).is_err(), "{message:?} cut at byte {cut} should be rejected");
             }

@@ -36,7 +36,7 @@ pub(crate) struct Network {
 pub(crate) struct PeerClient {
     network: Network,
     target: NodeId,
-    /// The task, if any, that is sending the whole log to this voter because the voter's log diverges.
+    /// The task, if any, that is sending a snapshot to this voter because the voter's log diverges.
     log_transfer: JoinSet<()>,
 }
 
@@ -59,7 +59,8 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 impl PeerClient {
-    /// Sends the whole current log, unless a transfer is in progress. Losing the leadership cancels the transfer.
+    /// Sends a snapshot of the current metadata, unless a transfer is in progress. Losing the leadership
+    /// cancels the transfer.
     fn send_whole_log(&mut self, vote: Vote) {
         while self.log_transfer.try_join_next().is_some() {}
         if !self.log_transfer.is_empty() {
@@ -70,25 +71,26 @@ impl PeerClient {
         self.log_transfer.spawn(async move {
             let target = client.target.0;
             match client.send(vote, snapshot).await {
-                Ok(_) => tracing::info!(target, "sent the metadata log to a voter with a diverging log"),
+                Ok(_) => tracing::info!(target, "sent a metadata snapshot to a voter with a diverging log"),
                 Err(SendError::Local(error) | SendError::Remote(error)) => {
-                    tracing::warn!(target, %error, "sending the metadata log to a voter failed");
+                    tracing::warn!(target, %error, "sending a metadata snapshot to a voter failed");
                 }
             }
         });
     }
 
     /// Sends a snapshot chunk by chunk. Each response says where the next chunk must start. Returns the receiver's
-    /// vote, which is higher than `vote` if the receiver knows of a newer leader.
+    /// vote (its term and leader), which is higher than `vote` if the receiver knows of a newer leader.
     async fn send(&self, vote: Vote, snapshot: MetadataSnapshot) -> Result<Vote, SendError> {
-        let (state_machine, job) = (self.network.state_machine.clone(), snapshot.clone());
-        let file = host::task::blocking(move || snapshot_file(&state_machine, &job)).await.map_err(io::Error::other);
+        let (state_machine, to_write) = (self.network.state_machine.clone(), snapshot.clone());
+        let file =
+            host::task::blocking(move || snapshot_file(&state_machine, &to_write)).await.map_err(io::Error::other);
         let file = Arc::new(file.and_then(|file| file).map_err(SendError::Local)?);
         let (peers, target) = (&self.network.peers, self.target);
-        let (mut at, mut tries) = (0, 0);
+        let (mut at, mut failures) = (0, 0);
         loop {
-            let (from, max_bytes) = (file.clone(), peers.link(target).message_bytes());
-            let chunk = host::task::blocking(move || chunk(from.as_ref().as_ref(), at, max_bytes)).await;
+            let (source, max_bytes) = (file.clone(), peers.link(target).message_bytes());
+            let chunk = host::task::blocking(move || chunk(source.as_ref().as_ref(), at, max_bytes)).await;
             let (bytes, done) = chunk.map_err(io::Error::other).and_then(|chunk| chunk).map_err(SendError::Local)?;
             let len = bytes.len();
             let message = Message::Snapshot { vote, mark: snapshot.mark.clone(), at, bytes, done };
@@ -100,20 +102,20 @@ impl PeerClient {
                     return Ok(theirs);
                 }
                 Ok(Message::SnapshotResponse { received, .. }) => {
-                    tries = if received > at { 0 } else { tries + 1 };
+                    failures = if received > at { 0 } else { failures + 1 };
                     peers.update_link(target, |link| link.on_transfer(len, sent_at.elapsed_ms()));
                     at = received;
                 }
                 Ok(_) => return Err(SendError::Remote(unexpected_response())),
-                Err(error) if tries + 1 >= MAX_TRIES || error.kind() == io::ErrorKind::ConnectionRefused => {
+                Err(error) if failures + 1 >= MAX_TRIES || error.kind() == io::ErrorKind::ConnectionRefused => {
                     return Err(SendError::Remote(error));
                 }
                 Err(_) => {
-                    tries += 1;
+                    failures += 1;
                     peers.update_link(target, |link| link.on_lost_transfer());
                 }
             }
-            if tries >= MAX_TRIES {
+            if failures >= MAX_TRIES {
                 return Err(SendError::Remote(io::Error::other("the snapshot transfer to the other voter stalled")));
             }
         }
@@ -166,9 +168,9 @@ impl RaftNetwork<Types> for PeerClient {
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, Rpc<openraft::error::Infallible>> {
         let (vote, sent_at) = (rpc.vote, clock::monotonic());
-        let sent = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
+        let last_sent = rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id);
         // Read the log end before sending: the voter counts as caught up if it acknowledges this position.
-        let last = self.network.journal.last();
+        let log_end = self.network.journal.last();
         let (peers, target, is_empty) = (&self.network.peers, self.target, rpc.entries.is_empty());
         let message = Message::Append(rpc);
         let response = match is_empty {
@@ -178,19 +180,19 @@ impl RaftNetwork<Types> for PeerClient {
         match response.map_err(|error| rpc_error(&error))? {
             Message::AppendResponse(response) => {
                 let matched = match &response {
-                    AppendEntriesResponse::Success => sent,
+                    AppendEntriesResponse::Success => last_sent,
                     AppendEntriesResponse::PartialSuccess(upto) => *upto,
                     AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => None,
                 };
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    self.network.peers.note_response(self.target, sent_at, matched, last);
+                    self.network.peers.note_response(self.target, sent_at, matched, log_end);
                 }
                 Ok(response)
             }
             Message::DivergingLog => {
-                self.network.peers.note_response(self.target, sent_at, None, last);
+                self.network.peers.note_response(self.target, sent_at, None, log_end);
                 self.send_whole_log(vote);
-                let error = io::Error::other("the voter's log diverges; sending it the leader's log");
+                let error = io::Error::other("the voter's log diverges; sending it a snapshot");
                 Err(RPCError::Unreachable(Unreachable::new(&error)))
             }
             _ => Err(RPCError::Unreachable(Unreachable::new(&unexpected_response()))),
@@ -222,7 +224,7 @@ impl RaftNetwork<Types> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal<u64>>> {
-        let last = snapshot.meta.last_log_id;
+        let matched = snapshot.meta.last_log_id;
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
@@ -232,7 +234,7 @@ impl RaftNetwork<Types> for PeerClient {
                         self.network.peers.note_response(
                             self.target,
                             clock::monotonic(),
-                            last,
+                            matched,
                             self.network.journal.last(),
                         );
                     }

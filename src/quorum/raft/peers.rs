@@ -115,8 +115,8 @@ impl Peers {
         let response = host::task::timeout(Duration::from_millis(timeout), call).await;
         let response = response.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
-        let (from, message) = Message::decode(&response).map_err(|e| invalid(e.to_string()))?;
-        if from.cluster != self.cluster || from.from != target || from.to != self.me {
+        let (envelope, message) = Message::decode(&response).map_err(|e| invalid(e.to_string()))?;
+        if envelope.cluster != self.cluster || envelope.from != target || envelope.to != self.me {
             return Err(invalid(format!("the response from voter {target} has the wrong cluster id or node id")));
         }
         Ok(message)
@@ -158,10 +158,10 @@ impl Peers {
         self.election.spread_ms(self.for_majority(|link| link.round_trip_ms()))
     }
 
-    /// Returns the time needed to hear from a majority, assuming that each peer takes `time` to respond. This voter
-    /// counts toward the majority.
-    fn for_majority(&self, time: impl Fn(LinkStats) -> u64) -> u64 {
-        let mut times: Vec<u64> = self.others().map(|node| time(self.link(node))).collect();
+    /// Returns the time needed to hear from a majority. `response_ms` estimates a peer's response time from its link.
+    /// This voter counts toward the majority.
+    fn for_majority(&self, response_ms: impl Fn(LinkStats) -> u64) -> u64 {
+        let mut times: Vec<u64> = self.others().map(|node| response_ms(self.link(node))).collect();
         times.sort_unstable();
         times.get(self.majority().saturating_sub(2)).copied().unwrap_or(0)
     }
@@ -198,12 +198,12 @@ impl Peers {
         self.election.leader_timeout_ms(self.state.lock().leader.pause_ms)
     }
 
-    /// Records that a voter's process has ended. Returns true if that was not known yet.
+    /// Records that a voter's process seems to have ended. Returns true if that was not known yet.
     pub(crate) fn note_gone(&self, node: NodeId) -> bool {
         self.state.lock().gone.insert(node)
     }
 
-    /// Returns true if a voter's process has ended, and the voter has not been leader since.
+    /// Returns true if a voter's process seems to have ended, and the voter has not been leader since.
     pub(crate) fn is_gone(&self, node: NodeId) -> bool {
         self.state.lock().gone.contains(&node)
     }
@@ -257,13 +257,13 @@ impl Peers {
     }
 
     /// Records a follower's response to a request that was sent at `at`. `matched` is the last entry that the response
-    /// acknowledges, and `last` was the leader's last entry when the request was sent.
-    pub(crate) fn note_response(&self, node: NodeId, at: Instant, matched: Option<LogId>, last: Option<LogId>) {
+    /// acknowledges, and `leader_last` was the leader's last entry when the request was sent.
+    pub(crate) fn note_response(&self, node: NodeId, at: Instant, matched: Option<LogId>, leader_last: Option<LogId>) {
         let fetched = clock::now();
         let mut state = self.state.lock();
         let before = state.followers.get(&node).copied();
         let matched = matched.max(before.and_then(|one| one.matched));
-        let caught_up = if matched >= last { Some(fetched) } else { before.and_then(|one| one.caught_up) };
+        let caught_up = if matched >= leader_last { Some(fetched) } else { before.and_then(|one| one.caught_up) };
         let at = before.map_or(at, |one| one.at.max(at));
         state.followers.insert(node, FollowerState { at, fetched, caught_up, matched });
     }

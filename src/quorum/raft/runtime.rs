@@ -1,7 +1,7 @@
 //! openraft's async runtime: uses `host` for tasks, timers and random numbers, and disables message timeouts.
 //!
-//! openraft gives up on messages that get no response within the heartbeat interval, even large ones. [`super::Peers`]
-//! instead chooses a timeout for each message, based on the message's size and the link that carries it.
+//! openraft gives up on any message, however large, that gets no response within the heartbeat interval.
+//! [`super::Peers`] instead chooses a timeout for each message, based on its size and the link that carries it.
 
 use std::time::Duration;
 

@@ -29,7 +29,7 @@ pub(crate) struct Server {
     journal: Arc<Journal>,
     state_machine: Arc<Mutex<MetadataStateMachine>>,
     election_timer: Arc<ElectionTimer>,
-    /// The dynamic voters with their directories; empty if voters are static.
+    /// The dynamic voters with their directory ids; empty if voters are static.
     dynamic_voters: Vec<Voter>,
     incoming: AsyncMutex<Option<Incoming>>,
     reassembly: Reassembly,
@@ -39,7 +39,7 @@ pub(crate) struct Server {
 
 /// Request to restart this voter with a leader's log that has already been downloaded.
 pub(crate) struct RestartRequest {
-    /// The leader's vote.
+    /// The leader's term and node id, which openraft calls a vote.
     pub(crate) vote: Vote,
     pub(crate) mark: Mark,
     /// Completed after the restart.
@@ -65,8 +65,7 @@ impl Server {
         Self { raft, peers, journal, state_machine, election_timer, dynamic_voters, incoming, reassembly, restarts }
     }
 
-    /// Processes a request, and returns the response. On an error, the connection must be closed; the voter's state is
-    /// unchanged.
+    /// Processes a request, and returns the response. On an error, the connection must be closed.
     pub(crate) async fn serve(&self, bytes: &[u8]) -> Result<Bytes, MessageError> {
         let (envelope, message) = Message::decode(bytes)?;
         self.check_sender(&envelope)?;
@@ -142,9 +141,10 @@ impl Server {
         let sender: NodeId = envelope.from;
         // Reject a voter whose directory id has changed: its disk was wiped or replaced, so its stored vote is lost
         // (KIP-853).
-        let same = |voter: &Voter| voter.directory_id == envelope.directory || voter.directory_id == DirectoryId::ZERO;
+        let directory_matches =
+            |voter: &Voter| voter.directory_id == envelope.directory || voter.directory_id == DirectoryId::ZERO;
         let is_voter = match self.dynamic_voters.iter().find(|voter| voter.id == sender) {
-            Some(voter) => same(voter),
+            Some(voter) => directory_matches(voter),
             None => self.dynamic_voters.is_empty() && self.peers.voters.contains(&sender),
         };
         if is_voter { Ok(()) } else { Err(MessageError::NotAVoter) }
@@ -154,13 +154,13 @@ impl Server {
     /// entries in the request do not continue it.
     fn diverges(&self, request: &AppendEntriesRequest<Types>) -> bool {
         let Some(base) = self.journal.base().0 else { return false };
-        let is_foreign = |id: LogId| id.index <= base.index && id != base;
+        let conflicts_with_base = |id: LogId| id.index <= base.index && id != base;
         let sent = request.entries.iter().map(|entry| entry.log_id).chain(request.prev_log_id);
-        sent.into_iter().any(is_foreign) && self.state_machine.lock().is_unconfirmed()
+        sent.into_iter().any(conflicts_with_base) && self.state_machine.lock().is_unconfirmed()
     }
 
     /// Accepts a leader by persisting its `vote` (term and node id), without appending any entries. If this voter
-    /// already knows a newer vote, returns that one instead.
+    /// already knows a newer vote, rejects the leader and returns that vote.
     async fn accept_leader(&self, vote: Vote) -> Result<Option<Vote>, MessageError> {
         let empty = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         match self.raft.append_entries(empty).await.map_err(|_| MessageError::Unavailable)? {
@@ -248,10 +248,10 @@ impl Server {
         let state_machine = self.state_machine.clone();
         // Persist the snapshot's mark (its Raft log id and position) first, then give the downloaded file its final
         // name.
-        let whole =
+        let finished =
             host::task::blocking(move || download.finish(&state_machine, metadata_state_machine::note_incoming)).await;
-        let whole = whole.map_err(io::Error::other).and_then(|result| result);
-        let snapshot = whole.map_err(|error| self.receive_failed(&error))?;
+        let finished = finished.map_err(io::Error::other).and_then(|result| result);
+        let snapshot = finished.map_err(|error| self.receive_failed(&error))?;
         self.install(vote, snapshot).await
     }
 
@@ -267,8 +267,8 @@ impl Server {
         }
         if let Some(download) = download {
             let path = foreign_log::replacement_path(self.state_machine.lock().dir(), mark.position.id());
-            let kept = host::task::blocking(move || download.save_as(&path)).await;
-            kept.map_err(io::Error::other).and_then(|result| result).map_err(|error| self.receive_failed(&error))?;
+            let saved = host::task::blocking(move || download.save_as(&path)).await;
+            saved.map_err(io::Error::other).and_then(|result| result).map_err(|error| self.receive_failed(&error))?;
         }
         let (done, restarted) = oneshot::channel();
         self.restarts.send(RestartRequest { vote, mark, done }).await.map_err(|_| MessageError::Unavailable)?;

@@ -17,7 +17,7 @@ use crate::quorum_state::QuorumState;
 
 type Failed = StorageError<u64>;
 
-/// Maximum bytes of entries in a message; the first entry is always included.
+/// Maximum bytes of entries read for one AppendEntries request. The first entry is always included.
 const MAX_READ: usize = 1024 * 1024;
 
 /// The entries and the vote of this voter. Clones share the state.
@@ -30,7 +30,7 @@ pub(crate) struct Store {
 }
 
 /// The vote in `quorum-state` and the latest vote in memory. The file may lag behind: it is not rewritten immediately
-/// when the candidate wins.
+/// when the candidate that received the vote wins the election.
 struct Votes {
     static_voters: Option<Vec<NodeId>>,
     written: Option<QuorumState>,
@@ -38,7 +38,8 @@ struct Votes {
 }
 
 impl Store {
-    /// Creates the storage from the files of a directory. `static_voters` go into `quorum-state`, if voters are static.
+    /// Creates the storage from the files of a directory. `static_voters` is the voter list to write to
+    /// `quorum-state`, or `None` for a dynamic quorum.
     pub(crate) fn new(
         dir: &Path,
         journal: Journal,
@@ -64,8 +65,8 @@ impl Store {
         &self.journal
     }
 
-    /// Writes the leader to `quorum-state`, for Apache Kafka and for operators. Correctness does not depend on this
-    /// write: after a restart a leader must be elected again.
+    /// Writes the leader to `quorum-state`, for operators and for compatibility with Apache Kafka. Correctness does not
+    /// depend on this write: after a restart a leader must be elected again.
     pub(crate) fn write_leader(&self) -> io::Result<()> {
         let mut votes = self.votes.lock();
         let Some(vote) = votes.latest else { return Ok(()) };
@@ -89,8 +90,8 @@ impl Store {
         let marks = Marks::read(&self.dir)?.unwrap_or_default();
         let still_incoming = marks.incoming.clone().filter(|mark| mark.id > Some(upto));
         let incoming = marks.incoming.filter(|mark| mark.id == Some(upto));
-        let known = self.journal.position_of(upto).or(incoming.as_ref().map(|mark| mark.position));
-        let position = known.unwrap_or(state_machine.mark().position);
+        let known_position = self.journal.position_of(upto).or(incoming.as_ref().map(|mark| mark.position));
+        let position = known_position.unwrap_or(state_machine.mark().position);
         let members = incoming.map_or_else(|| state_machine.mark().members.clone(), |mark| mark.members);
         // Flush the metadata log first: after the purge it holds the only local copy of these entries' records.
         state_machine.flush().map_err(io::Error::other)?;
@@ -123,8 +124,8 @@ impl Votes {
 /// only as the candidate that this voter voted for.
 fn vote_of(state: &QuorumState) -> Vote {
     let term = u64::try_from(state.epoch.0).unwrap_or(0);
-    let bound = [state.leader, state.voted].into_iter().find(|node| *node != NodeId::NONE).map(raft_id);
-    Vote { leader_id: openraft::LeaderId { term, voted_for: bound }, committed: false }
+    let candidate = [state.leader, state.voted].into_iter().find(|node| *node != NodeId::NONE).map(raft_id);
+    Vote { leader_id: openraft::LeaderId { term, voted_for: candidate }, committed: false }
 }
 
 impl RaftLogReader<Types> for Store {
@@ -155,10 +156,10 @@ impl RaftLogStorage<Types> for Store {
         let vote = *vote;
         let work = move |this: &Self| {
             let mut votes = this.votes.lock();
-            let bound = votes.written.as_ref().map(|state| vote_of(state).leader_id);
+            let written_vote = votes.written.as_ref().map(|state| vote_of(state).leader_id);
             votes.latest = Some(vote);
             // Skip the write if the only change is that the candidate stored in `quorum-state` has won.
-            if vote.committed && bound == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
+            if vote.committed && written_vote == Some(vote.leader_id) { Ok(()) } else { votes.write(&this.dir, &vote) }
         };
         self.blocking(StorageIOError::write_vote, work).await
     }

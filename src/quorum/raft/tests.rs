@@ -1,5 +1,5 @@
 //! Runs openraft's storage test suite, and tests how the journal (Raft's log) recovers from truncated and damaged
-//! files.
+//! files. A journal file is a sequence of checksummed chunks, each recording an append or a truncation.
 
 use std::sync::Arc;
 
@@ -106,8 +106,8 @@ fn an_entry_with_the_wrong_base_offset_or_epoch_is_skipped() {
     journal.append(all.clone()).unwrap();
     let ends: Vec<i64> = journal.entries().iter().map(|stored| stored.after.end.0).collect();
     assert_eq!(ends, [0, 2, 3, 3, 3, 7]);
-    let log = tempfile::tempdir().unwrap();
-    let mut state_machine = state_machine(log.path());
+    let log_dir = tempfile::tempdir().unwrap();
+    let mut state_machine = state_machine(log_dir.path());
     let appended: Vec<bool> =
         all.iter().map(|entry| state_machine.apply(entry).unwrap() != ApplyResult::Skipped).collect();
     assert_eq!(appended, [false, true, true, false, false, true]);
@@ -151,10 +151,10 @@ fn damage_before_the_last_chunk_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let journal = open(dir.path()).unwrap();
     journal.append(vec![blank(1, 0)]).unwrap();
-    let first = files(dir.path())[0].1.len();
+    let first_chunk_end = files(dir.path())[0].1.len();
     journal.append(vec![blank(1, 1)]).unwrap();
     let (name, whole) = files(dir.path()).remove(0);
-    for at in 0..first {
+    for at in 0..first_chunk_end {
         let mut bytes = whole.clone();
         bytes[at] ^= 0x10;
         host::fs::write_atomically(dir.path().join(&name), &bytes).unwrap();
@@ -175,8 +175,8 @@ fn a_journal_with_legacy_file_names_can_be_read_and_appended_to() {
     drop(journal);
     let names = ["raft-entries-00000000000000000000-0", "raft-entries-00000000000000000001-0"];
     let last = "raft-entries-00000000000000000001-1";
-    for ((old, _), name) in files(dir.path()).into_iter().zip(names.into_iter().chain([last])) {
-        host::fs::rename(dir.path().join(old), dir.path().join(name)).unwrap();
+    for ((current, _), legacy) in files(dir.path()).into_iter().zip(names.into_iter().chain([last])) {
+        host::fs::rename(dir.path().join(current), dir.path().join(legacy)).unwrap();
     }
     let journal = open(dir.path()).unwrap();
     assert_eq!(indexes(&journal), [(1, 0)]);

@@ -13,7 +13,7 @@ use super::{Message, Peers, Vote};
 
 /// Attempts without progress before a transfer fails.
 pub(super) const MAX_TRIES: usize = 4;
-/// Maximum size of a message, equal to the maximum size of a chunk in the journal (the Raft log on disk).
+/// Maximum size of a reassembled message. The journal (the Raft log on disk) has the same limit for one chunk.
 const MAX_MESSAGE: u64 = 1 << 30;
 
 impl Peers {
@@ -37,6 +37,7 @@ impl Peers {
                 Ok(Message::PartResponse { received, .. }) => {
                     let received = usize::try_from(received).unwrap_or(total).min(total);
                     tries = if received > at { 0 } else { tries + 1 };
+                    // `received == total` is an error: a complete message gets its own response, not a `PartResponse`.
                     if tries >= MAX_TRIES || received == total {
                         return Err(io::Error::other("the transfer of Raft entries to the other voter stalled"));
                     }
@@ -116,6 +117,8 @@ impl Reassembly {
 mod tests {
     use super::*;
 
+    /// Adds a part of a 6-byte message. Returns `Ok(bytes received)` while the message is incomplete, and
+    /// `Err(message)` once it is complete.
     async fn add(reassembly: &Reassembly, transfer: u64, at: u64, part: &[u8]) -> Result<u64, Bytes> {
         match reassembly.add((NodeId(1), transfer), (at, 6), part).await {
             PartOutcome::Received(received) => Ok(received),

@@ -8,9 +8,9 @@ use model::Timestamp;
 use super::*;
 use crate::snapshot::KraftState;
 
-/// The snapshot that `kafka-storage format --standalone --release-version 4.3` of Apache Kafka 4.4.0 wrote, and the
-/// directory id in it.
+/// A bootstrap snapshot written by Apache Kafka 4.4.0 with `kafka-storage format --standalone --release-version 4.3`.
 const SNAPSHOT: &[u8] = include_bytes!("../testdata/kafka-4.4.0-bootstrap.checkpoint");
+/// The directory id in `SNAPSHOT`.
 const DIRECTORY: &str = "Uwb7J8acRge9EbHdRgi7Og";
 
 /// Formats a directory as Apache Kafka 4.4 does, with this bootstrap snapshot.
@@ -32,20 +32,20 @@ async fn the_first_leader_writes_the_bootstrap_records_to_the_log() {
     quorum.shutdown().await;
 
     let log = crate::log::MetadataLog::open(&node.metadata_dir(), &MetadataLogConfig::default(), host::clock::now());
-    let mut of_log = Image::default();
+    let mut replayed = Image::default();
     log.unwrap()
         .for_each(Offset(0), |at, _, entry| {
             if let batches::Entry::Record(bytes) = entry {
-                of_log.replay(&metadata_state_machine::decode(at, bytes)?);
+                replayed.replay(&metadata_state_machine::decode(at, bytes)?);
             }
             Ok(())
         })
         .unwrap();
-    assert_eq!(of_log, *image, "the log alone should yield the image, because Apache Kafka 4.4 reads only the log");
-    assert!(of_log.has_elr(), "the log should enable eligible leader replicas");
+    assert_eq!(replayed, *image, "the log alone should yield the image, because Apache Kafka 4.4 reads only the log");
+    assert!(replayed.has_elr(), "the log should enable eligible leader replicas");
 
-    let (quorum, again, _) = node.start().await;
-    assert_eq!(again, image, "the bootstrap records should be written only once");
+    let (quorum, image_after_restart, _) = node.start().await;
+    assert_eq!(image_after_restart, image, "the bootstrap records should be written only once");
     quorum.shutdown().await;
 }
 
@@ -54,8 +54,8 @@ async fn an_unsupported_feature_level_is_reported_at_startup() {
     let node = formatted(SNAPSHOT);
     let newer = FeatureLevelRecord { name: "metadata.version".into(), feature_level: 33, ..Default::default() };
     let record = Record::from(newer).encode(MetadataVersion::LATEST).unwrap();
-    let none = (Timestamp(0), Timestamp(0));
-    snapshot::write(&node.metadata_dir(), SnapshotId::BOOTSTRAP, none, &KraftState::default(), [record]).unwrap();
+    let timestamps = (Timestamp(0), Timestamp(0));
+    snapshot::write(&node.metadata_dir(), SnapshotId::BOOTSTRAP, timestamps, &KraftState::default(), [record]).unwrap();
     let started = Quorum::start(node.config.clone(), None, controller, Arc::new(StandaloneTransport), |_| {}).await;
     let error = started.err().unwrap().to_string();
     assert!(

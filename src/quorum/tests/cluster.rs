@@ -63,7 +63,8 @@ async fn a_killed_leader_is_replaced_within_a_second() {
     assert_eq!(image.topics().count(), 8, "no acknowledged topic should be lost");
 }
 
-/// Each voter has its own clock. Record timestamps must come from the active controller's, in every task and thread.
+/// Each voter has its own clock. A record's timestamp must come from the active controller's clock, whichever task or
+/// thread writes the record.
 #[tokio::test(start_paused = true)]
 async fn records_have_the_time_of_the_leader_that_wrote_them() {
     let mut cluster = Cluster::started().await;
@@ -87,8 +88,11 @@ async fn records_have_the_time_of_the_leader_that_wrote_them() {
     for (offset, bytes) in dump(&cluster.members[&ONE].dir.path().join(METADATA_DIR)) {
         let batch = model::batch::Batch::first(&bytes).unwrap();
         if let Some(leader) = leaders.get(&batch.leader_epoch()) {
-            let age = batch.max_timestamp().ms_since(start_time(*leader));
-            assert!((0..60_000).contains(&age), "the record at {offset} by {leader} has an age of {age} ms");
+            let elapsed = batch.max_timestamp().ms_since(start_time(*leader));
+            assert!(
+                (0..60_000).contains(&elapsed),
+                "the timestamp at {offset} is {elapsed} ms after the start of node {leader}"
+            );
             seen.insert(*leader);
         }
     }
@@ -103,8 +107,8 @@ async fn repeated_reports_of_a_dead_leader_cause_no_split_vote() {
         let node = cluster.leader().await.node();
         cluster.kill(node).await;
         let killed = host::clock::monotonic();
-        let left = other_than(node);
-        let survivors: Vec<_> = left.iter().map(|other| cluster.at(*other)).collect();
+        let survivor_ids = other_than(node);
+        let survivors: Vec<_> = survivor_ids.iter().map(|other| cluster.at(*other)).collect();
         let suspect = async {
             loop {
                 survivors.iter().for_each(|quorum| quorum.suspect(node));
@@ -113,7 +117,7 @@ async fn repeated_reports_of_a_dead_leader_cause_no_split_vote() {
         };
         tokio::select! {
             () = suspect => {}
-            _ = cluster.leader_among(&left) => {}
+            _ = cluster.leader_among(&survivor_ids) => {}
         }
         let gap = killed.elapsed_ms();
         assert!(gap < 600, "round {round}: {gap} ms without an active controller");
@@ -152,7 +156,7 @@ async fn the_leadership_is_not_transferred_to_a_dead_follower() {
         task::sleep(Duration::from_secs(1)).await;
         cluster.kill(followers[dead]).await;
         cluster.stop(node).await;
-        assert!(cluster.at(followers[alive]).status().epoch > epoch, "the live follower should have taken over");
+        assert!(cluster.at(followers[alive]).status().epoch > epoch, "the live follower should be in a newer epoch");
         cluster.stop(followers[alive]).await;
     }
 }
@@ -214,9 +218,9 @@ async fn a_replaced_leader_does_not_resume_its_old_epoch() {
     assert!(!leader.status().active && leader.status().leader.is_none(), "{:?}", leader.status());
     let next = cluster.leader_among(&other_than(node)).await;
     cluster.net.heal();
-    let again = status.wait_for(|status| status.epoch == epoch && (status.active || status.leader.is_some()));
+    let resumed = status.wait_for(|status| status.epoch == epoch && (status.active || status.leader.is_some()));
     tokio::select! {
-        again = again => panic!("the replaced leader resumed its old epoch: {:?}", *again.unwrap()),
+        resumed = resumed => panic!("the replaced leader resumed its old epoch: {:?}", *resumed.unwrap()),
         () = cluster.all_reach(next.status().end) => {}
     }
     assert_eq!(leader.status().leader, Some(next.node()));
@@ -226,7 +230,7 @@ async fn a_replaced_leader_does_not_resume_its_old_epoch() {
 
 /// The quorum has an active controller again once the network heals: either the old leader or a newly elected one.
 #[tokio::test(start_paused = true)]
-async fn a_leader_is_active_again_after_contact_with_a_majority() {
+async fn the_quorum_recovers_after_all_voters_were_isolated() {
     let cluster = Cluster::started().await;
     let leader = cluster.leader().await;
     register(&leader).await;
@@ -268,8 +272,8 @@ async fn the_quorum_recovers_after_two_of_three_voters_restart() {
     assert_eq!(cluster.stop_and_compare().await.topics().count(), 3);
 }
 
-/// A leader without a majority periodically pauses its heartbeats. The test restarts a follower before, during and
-/// after such a pause.
+/// A leader without a majority periodically pauses its heartbeats, so that the other voters can elect a new leader. The
+/// test restarts a follower before, during and after such a pause.
 #[tokio::test(start_paused = true)]
 async fn the_quorum_recovers_when_one_of_two_dead_followers_returns() {
     for seconds in [3, 6, 10] {
@@ -319,8 +323,8 @@ async fn a_voter_that_lags_too_far_gets_a_snapshot() {
     }
     let leader = cluster.leader().await;
     register(&leader).await;
-    let late = other_than(leader.node())[0];
-    cluster.kill(late).await;
+    let lagging = other_than(leader.node())[0];
+    cluster.kill(lagging).await;
     for topic in 0..60 {
         create(&leader, &format!("t{topic}")).await.unwrap();
     }
@@ -337,25 +341,25 @@ async fn a_voter_that_lags_too_far_gets_a_snapshot() {
     raft.wait(None).metrics(|seen| seen.purged.is_some(), "the journal is purged").await.unwrap();
     create(&leader, "behind").await.unwrap();
 
-    let back = cluster.start(late).await;
+    let restarted = cluster.start(lagging).await;
     cluster.all_reach(leader.status().end).await;
-    let start = back.fetch(Offset(0), LeaderEpoch(0), 1 << 20).unwrap();
-    assert!(start.log_start > Offset(0), "the log should start after the snapshot");
-    let Fetched::Snapshot(id) = start.fetched else { panic!("{start:?}") };
-    let chunk = back.fetch_snapshot(id, 0, 1 << 20).unwrap();
+    let from_start = restarted.fetch(Offset(0), LeaderEpoch(0), 1 << 20).unwrap();
+    assert!(from_start.log_start > Offset(0), "the log should start after the snapshot");
+    let Fetched::Snapshot(id) = from_start.fetched else { panic!("{from_start:?}") };
+    let chunk = restarted.fetch_snapshot(id, 0, 1 << 20).unwrap();
     assert_eq!(chunk.bytes.len() as u64, chunk.size);
-    assert_eq!(back.fetch_snapshot(id, 10, 7).unwrap().bytes, chunk.bytes.slice(10..17));
-    drop(back);
+    assert_eq!(restarted.fetch_snapshot(id, 10, 7).unwrap().bytes, chunk.bytes.slice(10..17));
+    drop(restarted);
     // Check that the snapshot survives a kill, and that the voter then helps to form a majority without the old leader.
-    cluster.kill(late).await;
-    cluster.start(late).await;
+    cluster.kill(lagging).await;
+    cluster.start(lagging).await;
     cluster.all_reach(leader.status().end).await;
-    let first = leader.node();
+    let old_leader = leader.node();
     drop(leader);
-    cluster.kill(first).await;
+    cluster.kill(old_leader).await;
     let next = cluster.leader().await;
     create(&next, "last").await.unwrap();
-    cluster.start(first).await;
+    cluster.start(old_leader).await;
     cluster.all_reach(next.status().end).await;
     drop(next);
     assert_eq!(cluster.stop_and_compare().await.topics().count(), 62);
@@ -385,7 +389,7 @@ async fn an_observer_fetch_returns_batches_or_a_diverging_epoch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_from_non_voters_are_rejected() {
+async fn invalid_messages_are_rejected() {
     use crate::raft::{Envelope, Message, raft_id};
     let cluster = Cluster::started().await;
     let leader = cluster.leader().await;

@@ -12,7 +12,8 @@ const ROUND_TRIP_MS: u64 = 150;
 /// 4 Mbit/s.
 const SLOW_BYTES_PER_MS: u64 = 500;
 const FAST_BYTES_PER_MS: u64 = 100_000;
-/// The maximum number of partitions that one request may create.
+/// The maximum number of partitions that one request may create. A request may write 10,000 records, and one of them is
+/// the `TopicRecord`.
 const MAX_PARTITIONS: i32 = 9_999;
 
 async fn far_apart(bytes_per_ms: u64) -> Cluster {
@@ -36,7 +37,7 @@ async fn distant_voters_replace_a_killed_leader() {
         }
         create(&leader, &format!("t{round}")).await.unwrap();
         let took = started_at.elapsed_ms();
-        assert!(took < 5_000, "round {round}: {took} ms without an active controller");
+        assert!(took < 5_000, "round {round}: finding the leader and creating a topic took {took} ms");
         task::sleep(Duration::from_secs(30)).await;
         assert_eq!((leader.status().epoch, leader.status().active), (epoch, true), "round {round}: leadership lost");
         drop(leader);
@@ -61,15 +62,15 @@ async fn a_topic_of_ten_thousand_partitions_over_slow_links_causes_no_election()
     let (node, epoch) = (leader.node(), leader.status().epoch);
     let started_at = clock::monotonic();
     create_on(&leader, "large", &ALL, MAX_PARTITIONS).await.unwrap();
-    let created = started_at.elapsed_ms();
+    let commit_ms = started_at.elapsed_ms();
     cluster.all_reach(leader.status().end).await;
     eprintln!(
-        "{MAX_PARTITIONS} partitions: committed after {created} ms, on all voters after {} ms",
+        "{MAX_PARTITIONS} partitions: committed after {commit_ms} ms, on all voters after {} ms",
         started_at.elapsed_ms()
     );
     // Allow 15 s: well above the 6 s that it can take to send the records to both followers, and well below the
     // clients' timeout of 30 s.
-    assert!(created < 15_000, "creating the topic should take less than 15 s, but took {created} ms");
+    assert!(commit_ms < 15_000, "creating the topic should take less than 15 s, but took {commit_ms} ms");
     for quorum in cluster.running() {
         assert_eq!((quorum.status().epoch, quorum.status().leader), (epoch, Some(node)), "{}", quorum.node());
     }

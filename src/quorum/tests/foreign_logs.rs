@@ -1,6 +1,6 @@
 //! Three voters start on logs left by another program, such as Apache Kafka. Committed records survive, uncommitted
 //! ones are never published, and the voters end with equal logs, in whatever order they start. A foreign log is
-//! *unconfirmed* as long as its voter does not know which of the records are committed.
+//! *unconfirmed* until the voter that holds it learns which of the records are committed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use host::task;
 use super::kit::*;
 use super::*;
 
-/// A record of another program: its epoch, and the topic that it creates.
+/// A record written by another program: its epoch, and the topic that it creates.
 type TopicRecord = (i32, String);
 
 fn written(epoch: i32, names: &[&str]) -> Vec<TopicRecord> {
@@ -25,8 +25,8 @@ struct ForeignLogs {
 }
 
 impl ForeignLogs {
-    /// Prepares each voter's log and epoch. `journals` says which voters keep Ottla's own `raft-*` files.
-    async fn new(logs: [Vec<TopicRecord>; 3], epochs: [i32; 3], journals: [bool; 3]) -> Self {
+    /// Prepares each voter's log and epoch. `keep_raft_files` says which voters keep Ottla's own `raft-*` files.
+    async fn new(logs: [Vec<TopicRecord>; 3], epochs: [i32; 3], keep_raft_files: [bool; 3]) -> Self {
         let mut cluster = Cluster::started().await;
         let leader = cluster.leader().await;
         register(&leader).await;
@@ -39,15 +39,15 @@ impl ForeignLogs {
             cluster.kill(node).await;
         }
         cluster.net.heal();
-        for (at, node) in ALL.into_iter().enumerate() {
+        for (index, node) in ALL.into_iter().enumerate() {
             let dir = cluster.members[&node].dir.path().join(METADATA_DIR);
-            if !journals[at] {
+            if !keep_raft_files[index] {
                 remove_own_files(&dir);
             }
-            append_records(&dir, &logs[at]);
+            append_records(&dir, &logs[index]);
             let state = QuorumState {
                 leader: NodeId::NONE,
-                epoch: LeaderEpoch(epochs[at]),
+                epoch: LeaderEpoch(epochs[index]),
                 voted: NodeId::NONE,
                 voted_directory: model::DirectoryId::ZERO,
                 static_voters: Some(ALL.to_vec()),
@@ -71,10 +71,10 @@ impl ForeignLogs {
 
     /// Creates a topic, and waits until all voters have it.
     async fn create_on_all(&mut self, name: &str) {
-        for turn in 0..5 {
+        for attempt in 0..5 {
             let leader = self.cluster.leader().await;
             self.note_published();
-            if let Ok(Ok(())) = task::timeout(LONG, create(&leader, &format!("{name}-{turn}"))).await {
+            if let Ok(Ok(())) = task::timeout(LONG, create(&leader, &format!("{name}-{attempt}"))).await {
                 let end = leader.status().end;
                 drop(leader);
                 self.cluster.all_reach(end).await;
@@ -117,7 +117,7 @@ fn remove_own_files(dir: &Path) {
     }
 }
 
-/// Appends records as another program does, in epochs of its own.
+/// Appends records with the given epochs directly to the log, as another program would.
 fn append_records(dir: &Path, records: &[TopicRecord]) {
     let log = log::MetadataLog::open(dir, &MetadataLogConfig::default(), host::clock::now()).unwrap();
     for (epoch, name) in records {
@@ -131,8 +131,8 @@ fn append_records(dir: &Path, records: &[TopicRecord]) {
         };
         let encoded = [metadata::Record::from(record).encode(MetadataVersion::LATEST).unwrap()];
         let epoch = LeaderEpoch(*epoch);
-        let made = batches::record_batches(log.end(), epoch, model::Timestamp(7), encoded, (1 << 20, 100)).unwrap();
-        made.into_iter().for_each(|batch| log.append(batch).unwrap());
+        let built = batches::record_batches(log.end(), epoch, model::Timestamp(7), encoded, (1 << 20, 100)).unwrap();
+        built.into_iter().for_each(|batch| log.append(batch).unwrap());
     }
     log.close().unwrap();
 }
@@ -143,30 +143,30 @@ fn names(records: &[TopicRecord]) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn the_voter_without_the_committed_records_is_not_elected() {
-    for journals in [[true; 3], [false; 3], [false, true, false]] {
+    for keep_raft_files in [[true; 3], [false; 3], [false, true, false]] {
         let full = written(9, &["a", "bb"]);
-        let mut all = ForeignLogs::new([full.clone(), full.clone(), vec![]], [9; 3], journals).await;
+        let mut voters = ForeignLogs::new([full.clone(), full.clone(), vec![]], [9; 3], keep_raft_files).await;
         for node in ALL {
-            all.start(node).await;
+            voters.start(node).await;
         }
-        let leader = all.cluster.leader().await;
+        let leader = voters.cluster.leader().await;
         assert_ne!(leader.node(), THREE, "a voter that lacks committed records should not be elected");
         assert!(leader.status().epoch > LeaderEpoch(9));
         drop(leader);
         let mut committed = names(&full);
         committed.push("ours".to_owned());
-        all.converge(&committed).await;
+        voters.converge(&committed).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_voter_that_starts_late_truncates_its_extra_records_of_the_same_epoch() {
-    for last in [written(9, &["a", "bb"]), written(9, &["a", "bb", "c", "d", "e", "f"])] {
-        let mut all = ForeignLogs::new([written(9, &["a"]), written(9, &["a"]), last], [9; 3], [true; 3]).await;
-        all.start(ONE).await;
-        all.start(TWO).await;
-        all.create_on_all("before").await;
-        let image = all.converge(&["ours".to_owned(), "a".to_owned()]).await;
+    for third_log in [written(9, &["a", "bb"]), written(9, &["a", "bb", "c", "d", "e", "f"])] {
+        let mut voters = ForeignLogs::new([written(9, &["a"]), written(9, &["a"]), third_log], [9; 3], [true; 3]).await;
+        voters.start(ONE).await;
+        voters.start(TWO).await;
+        voters.create_on_all("before").await;
+        let image = voters.converge(&["ours".to_owned(), "a".to_owned()]).await;
         assert!(image.topic("bb").is_none(), "the uncommitted record should be truncated");
     }
 }
@@ -175,74 +175,74 @@ async fn a_voter_that_starts_late_truncates_its_extra_records_of_the_same_epoch(
 async fn a_voter_that_starts_late_truncates_uncommitted_records_of_a_newer_epoch() {
     let newer = [written(9, &["a"]), written(12, &["x", "y"])].concat();
     let old = written(9, &["a", "bb"]);
-    let mut all = ForeignLogs::new([old.clone(), old.clone(), newer], [12; 3], [true; 3]).await;
-    all.start(ONE).await;
-    all.start(TWO).await;
-    all.create_on_all("before").await;
-    let image = all.converge(&names(&old)).await;
+    let mut voters = ForeignLogs::new([old.clone(), old.clone(), newer], [12; 3], [true; 3]).await;
+    voters.start(ONE).await;
+    voters.start(TWO).await;
+    voters.create_on_all("before").await;
+    let image = voters.converge(&names(&old)).await;
     assert!(image.topic("x").is_none());
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_change_history_stays_current_when_the_log_is_replaced() {
+async fn a_change_history_handle_stays_current_when_the_log_is_replaced() {
     let logs = [written(9, &["a"]), written(9, &["a"]), written(9, &["a", "bb"])];
-    let mut all = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
-    all.start(ONE).await;
-    all.start(TWO).await;
-    all.create_on_all("before").await;
-    all.cluster.net.isolate(THREE);
-    all.start(THREE).await;
-    let history = all.cluster.at(THREE).history();
-    all.cluster.net.heal();
-    all.create_on_all("after").await;
+    let mut voters = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
+    voters.start(ONE).await;
+    voters.start(TWO).await;
+    voters.create_on_all("before").await;
+    voters.cluster.net.isolate(THREE);
+    voters.start(THREE).await;
+    let history = voters.cluster.at(THREE).history();
+    voters.cluster.net.heal();
+    voters.create_on_all("after").await;
     let times = |history: ChangeHistory| history.latest().iter().map(|change| change.time).collect::<Vec<_>>();
-    assert_eq!(times(history), times(all.cluster.at(THREE).history()));
-    all.converge(&["a".to_owned()]).await;
+    assert_eq!(times(history), times(voters.cluster.at(THREE).history()));
+    voters.converge(&["a".to_owned()]).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unconfirmed_log_is_neither_published_nor_truncated() {
     let logs = [written(9, &["a"]), written(9, &["a"]), written(9, &["a", "bb"])];
-    let mut all = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
-    all.start(THREE).await;
-    let dir = all.cluster.members[&THREE].dir.path().join(METADATA_DIR);
+    let mut voters = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
+    voters.start(THREE).await;
+    let dir = voters.cluster.members[&THREE].dir.path().join(METADATA_DIR);
     task::sleep(Duration::from_secs(10)).await;
-    all.note_published();
-    assert!(all.published.is_empty(), "{:?}", all.published);
-    all.cluster.kill(THREE).await;
+    voters.note_published();
+    assert!(voters.published.is_empty(), "{:?}", voters.published);
+    voters.cluster.kill(THREE).await;
     let before = dump(&dir);
     for node in [ONE, TWO] {
-        all.start(node).await;
+        voters.start(node).await;
     }
-    all.create_on_all("without").await;
+    voters.create_on_all("without").await;
     // The third voter is still down, so its log must be unchanged.
     assert_eq!(dump(&dir), before);
-    all.converge(&["a".to_owned()]).await;
+    voters.converge(&["a".to_owned()]).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn another_program_may_append_to_an_unconfirmed_log() {
     let logs = [written(9, &["a"]), written(9, &["a"]), written(9, &["a", "bb"])];
-    let mut all = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
-    all.start(ONE).await;
+    let mut voters = ForeignLogs::new(logs, [9; 3], [true; 3]).await;
+    voters.start(ONE).await;
     task::sleep(Duration::from_secs(3)).await;
-    all.cluster.kill(ONE).await;
+    voters.cluster.kill(ONE).await;
     for node in ALL {
-        let dir = all.cluster.members[&node].dir.path().join(METADATA_DIR);
+        let dir = voters.cluster.members[&node].dir.path().join(METADATA_DIR);
         let more =
             if node == THREE { written(11, &["more"]) } else { [written(9, &["bb"]), written(11, &["more"])].concat() };
         append_records(&dir, &more);
     }
-    all.converge(&["a".to_owned(), "bb".to_owned(), "more".to_owned()]).await;
+    voters.converge(&["a".to_owned(), "bb".to_owned(), "more".to_owned()]).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_voter_with_only_a_snapshot_joins_the_others() {
+async fn a_voter_whose_snapshot_is_ahead_of_its_log_joins_the_others() {
     let full = written(9, &["a", "bb"]);
-    let mut all = ForeignLogs::new([full.clone(), full.clone(), written(9, &["a"])], [9; 3], [false; 3]).await;
+    let mut voters = ForeignLogs::new([full.clone(), full.clone(), written(9, &["a"])], [9; 3], [false; 3]).await;
     // Give the third voter a snapshot of the first voter's whole log, as if it had fetched one from a leader.
     let (one, three) = (ONE, THREE);
-    let dir = |node: NodeId| all.cluster.members[&node].dir.path().join(METADATA_DIR);
+    let dir = |node: NodeId| voters.cluster.members[&node].dir.path().join(METADATA_DIR);
     let log = log::MetadataLog::open(&dir(one), &MetadataLogConfig::default(), host::clock::now()).unwrap();
     let (end, mut records) = (log.end(), Vec::new());
     log.for_each(Offset(0), |_, _, entry| {
@@ -256,12 +256,12 @@ async fn a_voter_with_only_a_snapshot_joins_the_others() {
     let id = SnapshotId { epoch: LeaderEpoch(9), end };
     let times = (model::Timestamp(7), model::Timestamp(7));
     snapshot::write(&dir(three), id, times, &Default::default(), records).unwrap();
-    all.start(THREE).await;
-    all.note_published();
-    assert!(all.published.contains("bb"), "a snapshot should count as committed");
-    all.start(ONE).await;
-    all.create_on_all("two").await;
-    all.converge(&names(&full)).await;
+    voters.start(THREE).await;
+    voters.note_published();
+    assert!(voters.published.contains("bb"), "a snapshot should count as committed");
+    voters.start(ONE).await;
+    voters.create_on_all("two").await;
+    voters.converge(&names(&full)).await;
 }
 
 /// The state that another program's quorum leaves behind after a random, valid Raft history.
@@ -273,68 +273,69 @@ struct ForeignQuorum {
 
 impl ForeignQuorum {
     fn simulate(dice: &mut Dice) -> Self {
-        let mut all = Self { logs: Default::default(), epochs: [5; 3], committed: Vec::new() };
+        let mut state = Self { logs: Default::default(), epochs: [5; 3], committed: Vec::new() };
         let mut count = 0;
         for _ in 0..1 + dice.below(4) {
             let (leader, voter) = (dice.below(3) as usize, dice.below(3) as usize);
-            let rank = |at: usize| (all.logs[at].last().map(|last| last.0), all.logs[at].len());
+            let rank = |at: usize| (state.logs[at].last().map(|last| last.0), state.logs[at].len());
             if voter == leader || rank(voter) > rank(leader) {
                 continue;
             }
-            let epoch = all.epochs[leader].max(all.epochs[voter]) + 1 + dice.below(2) as i32;
-            (all.epochs[leader], all.epochs[voter]) = (epoch, epoch);
+            let epoch = state.epochs[leader].max(state.epochs[voter]) + 1 + dice.below(2) as i32;
+            (state.epochs[leader], state.epochs[voter]) = (epoch, epoch);
             for _ in 0..dice.below(4) {
                 count += 1;
-                all.logs[leader].push((epoch, format!("t{count}-{epoch}")));
+                state.logs[leader].push((epoch, format!("t{count}-{epoch}")));
             }
             for follower in (0..3).filter(|at| *at != leader) {
                 // Pick how much of the leader's log the follower fetches. Some followers fetch nothing.
-                let upto = dice.below(all.logs[leader].len() as u64 + 1) as usize;
-                let shared = all.logs[leader].iter().zip(&all.logs[follower]).take_while(|(a, b)| a == b).count();
+                let upto = dice.below(state.logs[leader].len() as u64 + 1) as usize;
+                let shared = state.logs[leader].iter().zip(&state.logs[follower]).take_while(|(a, b)| a == b).count();
                 if dice.below(3) == 0 || upto < shared {
                     continue;
                 }
-                all.epochs[follower] = epoch;
-                let cut = shared < all.logs[follower].len();
+                state.epochs[follower] = epoch;
+                let diverges = shared < state.logs[follower].len();
                 // A follower truncates diverging records only when it gets new ones in their place.
-                if !cut || upto > shared {
-                    all.logs[follower] = all.logs[leader][..upto].to_vec();
+                if !diverges || upto > shared {
+                    state.logs[follower] = state.logs[leader][..upto].to_vec();
                 }
-                // A record is committed once a majority has a record of the leader's epoch at or after its offset.
-                if all.logs[follower].last().is_some_and(|last| last.0 == epoch) {
-                    all.committed.extend(names(&all.logs[follower]));
+                // Once a majority has a record of the leader's epoch, that record and all before it are committed.
+                if state.logs[follower].last().is_some_and(|last| last.0 == epoch) {
+                    state.committed.extend(names(&state.logs[follower]));
                 }
             }
         }
-        all
+        state
     }
 }
 
+/// Starts voters on random foreign logs, injects random faults, and checks that the logs converge.
 async fn history(seed: u64) {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let foreign = ForeignQuorum::simulate(&mut dice);
     eprintln!("seed {seed}: {:?}, committed {:?}", foreign.logs, foreign.committed);
-    let journals = [(); 3].map(|()| dice.below(3) > 0);
-    let mut all = ForeignLogs::new(foreign.logs, foreign.epochs, journals).await;
-    all.cluster.net.unreliable(seed + 1, [1, 5, 40][dice.below(3) as usize]);
+    let keep_raft_files = [(); 3].map(|()| dice.below(3) > 0);
+    let mut voters = ForeignLogs::new(foreign.logs, foreign.epochs, keep_raft_files).await;
+    voters.cluster.net.unreliable(seed + 1, [1, 5, 40][dice.below(3) as usize]);
     for _ in 0..12 {
         let node = ALL[dice.below(3) as usize];
         match dice.below(8) {
-            0 | 1 => all.cluster.kill(node).await,
-            2 => all.cluster.net.isolate(node),
-            3 => all.cluster.net.cut(node, ALL[dice.below(3) as usize]),
-            4 => all.cluster.net.heal(),
+            0 | 1 => voters.cluster.kill(node).await,
+            2 => voters.cluster.net.isolate(node),
+            3 => voters.cluster.net.cut(node, ALL[dice.below(3) as usize]),
+            4 => voters.cluster.net.heal(),
             _ => {
-                if all.cluster.members[&node].running.is_none() {
-                    all.start(node).await;
+                if voters.cluster.members[&node].running.is_none() {
+                    voters.start(node).await;
                 }
             }
         }
         task::sleep(Duration::from_millis(dice.below(1_200))).await;
-        all.note_published();
+        voters.note_published();
     }
-    all.cluster.net.heal();
-    all.converge(&foreign.committed).await;
+    voters.cluster.net.heal();
+    voters.converge(&foreign.committed).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,5 @@
-//! Three voters in one process: their directories, their clocks, which are a week apart, and a network that can lose,
-//! delay and repeat messages.
+//! Three voters in one process, on a network that can lose, delay and repeat messages. Each voter has its own
+//! directory and clock. The clocks are a week apart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -46,7 +46,7 @@ pub(super) struct Network {
     systems: BTreeMap<NodeId, System>,
     /// Pairs of sender and receiver between which all messages are lost.
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
-    /// If set, every pair of voters has a link of its own in each direction.
+    /// If set, latency and limited bandwidth are simulated, separately for each sender and receiver.
     links: Mutex<Option<Links>>,
     /// If set, each message gets a random delay of up to this many milliseconds, which reorders messages. Some messages
     /// also arrive twice.
@@ -74,21 +74,21 @@ impl Links {
     async fn carry(&self, (from, to): (NodeId, NodeId), channel: Channel, bytes: usize) {
         const CHUNK: u64 = 2_000;
         let send_lock = self.send_locks.lock().entry((from, to, channel)).or_default().clone();
-        let mine = send_lock.lock().await;
+        let send_guard = send_lock.lock().await;
         let mut left = bytes as u64 + 60;
         while left > 0 {
             let chunk = left.min(CHUNK);
-            let sent = {
+            let sent_at = {
                 let now = host::clock::monotonic();
                 let mut busy = self.busy.lock();
                 let until = busy.entry((from, to)).or_insert(now);
                 *until = (*until).max(now).plus(Duration::from_micros(chunk * 1_000 / self.bytes_per_ms));
                 *until
             };
-            task::sleep_until(sent).await;
+            task::sleep_until(sent_at).await;
             left -= chunk;
         }
-        drop(mine);
+        drop(send_guard);
         task::sleep(self.delay).await;
     }
 }
@@ -107,11 +107,11 @@ impl Network {
     fn delay(&self) -> (Duration, bool) {
         match &mut *self.unreliable.lock() {
             None => (Duration::from_micros(200), false),
-            Some((dice, most)) => (Duration::from_millis(dice.below(*most)), dice.below(10) == 0),
+            Some((dice, max_delay_ms)) => (Duration::from_millis(dice.below(*max_delay_ms)), dice.below(10) == 0),
         }
     }
 
-    /// Gives all links this round trip time and rate.
+    /// Gives all links this round trip time and bandwidth.
     pub(super) fn far_apart(&self, round_trip_ms: u64, bytes_per_ms: u64) {
         let delay = Duration::from_millis(round_trip_ms / 2);
         *self.links.lock() = Some(Links { delay, bytes_per_ms, busy: Arc::default(), send_locks: Arc::default() });
@@ -287,9 +287,9 @@ impl Cluster {
     }
 
     /// Waits until one of these voters is the active controller.
-    pub(super) async fn leader_among(&self, some: &[NodeId]) -> Arc<Quorum> {
+    pub(super) async fn leader_among(&self, nodes: &[NodeId]) -> Arc<Quorum> {
         let mut waits = JoinSet::new();
-        for quorum in self.running().filter(|quorum| some.contains(&quorum.node())) {
+        for quorum in self.running().filter(|quorum| nodes.contains(&quorum.node())) {
             waits.spawn(async move {
                 let mut status = quorum.watch_status();
                 let active = status.wait_for(|status| status.active && status.majority).await.is_ok();
@@ -310,8 +310,11 @@ impl Cluster {
     pub(super) async fn all_reach(&self, end: Offset) {
         for quorum in self.running() {
             let mut status = quorum.watch_status();
-            let has = status.wait_for(|status| status.end >= end);
-            task::timeout(LONG, has).await.unwrap_or_else(|_| panic!("{} did not catch up", quorum.node())).unwrap();
+            let caught_up = status.wait_for(|status| status.end >= end);
+            task::timeout(LONG, caught_up)
+                .await
+                .unwrap_or_else(|_| panic!("{} did not catch up", quorum.node()))
+                .unwrap();
         }
     }
 
@@ -341,6 +344,7 @@ impl Cluster {
     }
 }
 
+/// Returns the base offset and leader epoch of each batch.
 fn heads(log: &[(i64, Vec<u8>)]) -> Vec<(i64, i32)> {
     let epoch = |bytes: &[u8]| model::batch::Batch::first(bytes).unwrap().leader_epoch().0;
     log.iter().map(|(base, bytes)| (*base, epoch(bytes))).collect()

@@ -22,7 +22,7 @@ pub(super) struct ObserverNode {
 impl ObserverNode {
     pub(super) fn formatted(change: impl FnOnce(&mut ObserverConfig)) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let what = Format {
+        let options = Format {
             cluster_id: ClusterId(CLUSTER.into()),
             node_id: OBSERVER,
             log_dirs: vec![dir.path().to_owned()],
@@ -32,7 +32,7 @@ impl ObserverNode {
             features: Vec::new(),
             credentials: Vec::new(),
         };
-        format(&what, host::clock::now()).unwrap();
+        format(&options, host::clock::now()).unwrap();
         let mut config = ObserverConfig {
             node_id: OBSERVER,
             dir: dir.path().to_owned(),
@@ -70,8 +70,8 @@ impl ObserverNode {
 
 pub(super) async fn reaches(observer: &Observer, end: Offset) {
     let mut status = observer.watch_status();
-    let got = status.wait_for(|status| status.end >= end || status.failure.is_some());
-    let status = task::timeout(LONG, got).await.expect("the observer should reach the offset").unwrap().clone();
+    let reached = status.wait_for(|status| status.end >= end || status.failure.is_some());
+    let status = task::timeout(LONG, reached).await.expect("the observer should reach the offset").unwrap().clone();
     assert_eq!(status.failure, None);
     assert_eq!(observer.watch().borrow().end, status.end);
 }
@@ -123,11 +123,11 @@ fn no_controller() -> impl MetadataSource {
     Controllers(|| None)
 }
 
-/// Checks that a copy equals the original over the copy's range, and reaches `end`.
+/// Checks that a copied log matches the original from the copy's first batch to its last, and that it reaches `end`.
 fn assert_copied(copy: &[(i64, Vec<u8>)], original: &[(i64, Vec<u8>)], end: Offset) {
     let (from, upto) = (copy.first().unwrap().0, copy.last().unwrap().0);
-    let same: Vec<_> = original.iter().filter(|(base, _)| (from..=upto).contains(base)).cloned().collect();
-    assert!(copy == same, "the copied log should equal the original");
+    let expected: Vec<_> = original.iter().filter(|(base, _)| (from..=upto).contains(base)).cloned().collect();
+    assert!(copy == expected, "the copied log should equal the original");
     assert!(model::batch::Batch::first(&copy.last().unwrap().1).unwrap().next_offset() >= end);
 }
 
@@ -135,8 +135,8 @@ fn assert_copied(copy: &[(i64, Vec<u8>)], original: &[(i64, Vec<u8>)], end: Offs
 async fn an_observer_follows_leader_changes_and_copies_the_log() {
     let mut cluster = Cluster::started().await;
     // Keep the responses small, so that a fetch can end before the end of the log.
-    let copy = ObserverNode::formatted(|config| config.fetch_max_bytes = 700);
-    let (observer, image, applied) = copy.start(controllers_of(&cluster)).await;
+    let broker = ObserverNode::formatted(|config| config.fetch_max_bytes = 700);
+    let (observer, image, applied) = broker.start(controllers_of(&cluster)).await;
     assert_eq!(*image, Image::default());
     for round in 0..4 {
         let leader = cluster.leader().await;
@@ -148,13 +148,13 @@ async fn an_observer_follows_leader_changes_and_copies_the_log() {
         }
         reaches(&observer, leader.status().end).await;
         assert_eq!(observer.watch().borrow().image, leader.watch().borrow().image);
-        // Both nodes should list the same metadata changes, even if the leader reloaded some from disk at a restart.
+        // Both nodes should list the same metadata changes, even if the leader has restarted and read them from disk.
         let history = observer.history().latest();
         assert!(history.len() > round && history == leader.history().latest(), "{history:?}");
         let status = observer.status();
         assert_eq!((status.leader, status.epoch), (Some(leader.node()), leader.status().epoch));
         assert!(!status.active);
-        let state = QuorumState::read(&copy.metadata_dir()).unwrap().unwrap();
+        let state = QuorumState::read(&broker.metadata_dir()).unwrap().unwrap();
         assert_eq!((state.leader, state.epoch, state.voted), (leader.node(), leader.status().epoch, NodeId::NONE));
         assert_eq!(state.static_voters, Some(ALL.to_vec()));
         let node = leader.node();
@@ -169,29 +169,29 @@ async fn an_observer_follows_leader_changes_and_copies_the_log() {
     let ends: Vec<i64> = applied.lock().iter().map(|one| one.end.0).collect();
     assert!(ends.windows(2).all(|pair| pair[0] < pair[1]), "images should be published once, in order: {ends:?}");
     assert_eq!(applied.lock().last().unwrap().image.topics().count(), 20);
-    assert!(copy.files().iter().all(|name| !name.starts_with("raft-")), "{:?}", copy.files());
+    assert!(broker.files().iter().all(|name| !name.starts_with("raft-")), "{:?}", broker.files());
     cluster.all_reach(end).await;
     for node in ALL {
         cluster.stop(node).await;
-        assert_copied(&dump(&copy.metadata_dir()), &dump(&cluster.members[&node].dir.path().join(METADATA_DIR)), end);
+        assert_copied(&dump(&broker.metadata_dir()), &dump(&cluster.members[&node].dir.path().join(METADATA_DIR)), end);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_observer_continues_after_a_restart_and_a_torn_log() {
     let cluster = Cluster::started().await;
-    let copy = ObserverNode::formatted(|_| {});
+    let broker = ObserverNode::formatted(|_| {});
     let leader = cluster.leader().await;
     register(&leader).await;
     create(&leader, "one").await.unwrap();
-    let (observer, ..) = copy.start(controllers_of(&cluster)).await;
+    let (observer, ..) = broker.start(controllers_of(&cluster)).await;
     reaches(&observer, leader.status().end).await;
     let before = observer.watch().borrow().clone();
     observer.shutdown().await;
-    assert!(copy.config.dir.join(METADATA_DIR).join("00000000000000000000.log").exists());
+    assert!(broker.config.dir.join(METADATA_DIR).join("00000000000000000000.log").exists());
 
     // Restart the observer without a controller. It learns no high watermark, so it should publish nothing.
-    let (observer, image, applied) = copy.start(no_controller()).await;
+    let (observer, image, applied) = broker.start(no_controller()).await;
     assert_eq!(*image, Image::default());
     task::sleep(Duration::from_secs(30)).await;
     let status = observer.status();
@@ -199,11 +199,11 @@ async fn an_observer_continues_after_a_restart_and_a_torn_log() {
     assert!(applied.lock().is_empty());
     observer.shutdown().await;
 
-    let path = copy.metadata_dir().join("00000000000000000000.log");
+    let path = broker.metadata_dir().join("00000000000000000000.log");
     let file = host::fs::File::open_append_rw(&path).unwrap();
     file.set_len(file.len().unwrap() - 5).unwrap();
     drop(file);
-    let (observer, ..) = copy.start(controllers_of(&cluster)).await;
+    let (observer, ..) = broker.start(controllers_of(&cluster)).await;
     reaches(&observer, before.end).await;
     assert_eq!(observer.watch().borrow().image, before.image);
     create(&leader, "two").await.unwrap();
@@ -214,7 +214,7 @@ async fn an_observer_continues_after_a_restart_and_a_torn_log() {
     drop(leader);
     let mut cluster = cluster;
     cluster.stop(node).await;
-    assert_copied(&dump(&copy.metadata_dir()), &dump(&cluster.members[&node].dir.path().join(METADATA_DIR)), end);
+    assert_copied(&dump(&broker.metadata_dir()), &dump(&cluster.members[&node].dir.path().join(METADATA_DIR)), end);
 }
 
 /// Starts a quorum with a single voter whose log starts after a snapshot.
@@ -243,17 +243,17 @@ fn image_in_snapshot(dir: &Path, id: SnapshotId) -> Image {
 async fn a_new_observer_starts_with_a_snapshot() {
     let (node, quorum) = with_snapshot().await;
     // Fetch the snapshot in many chunks, and make every third request fail.
-    let copy = ObserverNode::formatted(|config| {
+    let broker = ObserverNode::formatted(|config| {
         config.snapshot_max_bytes = 1_000;
         config.static_voters = vec![];
     });
-    let (times, served) = (Mutex::new(0), quorum.clone());
+    let (calls, served) = (Mutex::new(0), quorum.clone());
     let source = Controllers(move || {
-        let mut times = times.lock();
-        *times += 1;
-        (*times % 3 != 0).then(|| served.clone())
+        let mut calls = calls.lock();
+        *calls += 1;
+        (*calls % 3 != 0).then(|| served.clone())
     });
-    let (observer, image, applied) = copy.start(source).await;
+    let (observer, image, applied) = broker.start(source).await;
     assert_eq!(*image, Image::default());
     reaches(&observer, quorum.status().end).await;
     assert_eq!(observer.watch().borrow().image, quorum.watch().borrow().image);
@@ -264,18 +264,18 @@ async fn a_new_observer_starts_with_a_snapshot() {
     let id = quorum.latest_snapshot().unwrap();
     assert_eq!(applied.lock()[0].end, id.end, "the snapshot should be published first");
     let name = id.file_name();
-    let (ours, theirs) = (copy.metadata_dir().join(&name), node.metadata_dir().join(&name));
+    let (ours, theirs) = (broker.metadata_dir().join(&name), node.metadata_dir().join(&name));
     assert_eq!(host::fs::read(ours).unwrap(), host::fs::read(theirs).unwrap());
-    assert!(copy.files().iter().all(|name| !name.ends_with(".part")), "{:?}", copy.files());
-    let state = QuorumState::read(&copy.metadata_dir()).unwrap().unwrap();
+    assert!(broker.files().iter().all(|name| !name.ends_with(".part")), "{:?}", broker.files());
+    let state = QuorumState::read(&broker.metadata_dir()).unwrap().unwrap();
     assert_eq!((state.leader, state.static_voters), (NODE, None), "quorum-state should list no static voters");
 
     // Restart the observer without a controller: it should publish the snapshot, but not the records after it.
-    let (observer, image, _) = copy.start(no_controller()).await;
+    let (observer, image, _) = broker.start(no_controller()).await;
     assert_eq!((&*image, observer.status().end), (&image_in_snapshot(&node.metadata_dir(), id), id.end));
     observer.shutdown().await;
     quorum.shutdown().await;
-    let (log, original) = (dump(&copy.metadata_dir()), dump(&node.metadata_dir()));
+    let (log, original) = (dump(&broker.metadata_dir()), dump(&node.metadata_dir()));
     assert_eq!(log[0].0, id.end.0);
     assert_copied(&log, &original, end);
 }
@@ -284,20 +284,20 @@ async fn a_new_observer_starts_with_a_snapshot() {
 async fn a_snapshot_received_before_a_crash_replaces_the_log() {
     let (node, quorum) = with_snapshot().await;
     let id = quorum.latest_snapshot().unwrap();
-    // Try logs that end below or above the snapshot's end offset, both in its epoch and in a higher one.
+    // Try logs that end below or above the snapshot's end offset. Their epoch is the snapshot's or a higher one.
     for (records, epoch) in [(5, 1), (id.end.0 + 9, 1), (id.end.0 + 9, 7), (5, 7)] {
-        let copy = ObserverNode::formatted(|_| {});
-        host::fs::create_dir_all(copy.metadata_dir()).unwrap();
-        let log = log::MetadataLog::open(&copy.metadata_dir(), &copy.config.log, host::clock::now()).unwrap();
+        let broker = ObserverNode::formatted(|_| {});
+        host::fs::create_dir_all(broker.metadata_dir()).unwrap();
+        let log = log::MetadataLog::open(&broker.metadata_dir(), &broker.config.log, host::clock::now()).unwrap();
         log.append(batch(0, epoch, &vec!["lost"; records as usize])).unwrap();
         log.close().unwrap();
         let bytes = host::fs::read(node.metadata_dir().join(id.file_name())).unwrap();
-        host::fs::write_atomically(copy.metadata_dir().join(id.file_name()), &bytes).unwrap();
-        let (observer, image, _) = copy.start(no_controller()).await;
+        host::fs::write_atomically(broker.metadata_dir().join(id.file_name()), &bytes).unwrap();
+        let (observer, image, _) = broker.start(no_controller()).await;
         assert_eq!((&*image, observer.status().end), (&image_in_snapshot(&node.metadata_dir(), id), id.end));
         observer.shutdown().await;
-        let keeps = records > id.end.0 && epoch == id.epoch.0;
-        assert_eq!(dump(&copy.metadata_dir()).is_empty(), !keeps, "{records} records of epoch {epoch}");
+        let keeps_log = records > id.end.0 && epoch == id.epoch.0;
+        assert_eq!(dump(&broker.metadata_dir()).is_empty(), !keeps_log, "{records} records of epoch {epoch}");
     }
     quorum.shutdown().await;
 }
@@ -305,25 +305,25 @@ async fn a_snapshot_received_before_a_crash_replaces_the_log() {
 #[tokio::test(start_paused = true)]
 async fn an_observer_takes_snapshots_and_deletes_old_segments() {
     let (_node, quorum) = with_snapshot().await;
-    let copy = ObserverNode::formatted(|config| {
+    let broker = ObserverNode::formatted(|config| {
         config.log.snapshot_bytes = 2_000;
         config.log.segment_bytes = 4_096;
         config.log.retention_bytes = 0;
     });
     let served = quorum.clone();
-    let (observer, ..) = copy.start(Controllers(move || Some(served.clone()))).await;
+    let (observer, ..) = broker.start(Controllers(move || Some(served.clone()))).await;
     for topic in 0..60 {
         create(&quorum, &format!("later-{topic}")).await.unwrap();
         reaches(&observer, quorum.status().end).await;
     }
     observer.shutdown().await;
-    let ids = snapshot::list(&copy.metadata_dir()).unwrap();
+    let ids = snapshot::list(&broker.metadata_dir()).unwrap();
     assert!(matches!(ids.as_slice(), [only] if only.end.0 > 200), "one recent snapshot should remain: {ids:?}");
-    let (observer, image, _) = copy.start(no_controller()).await;
+    let (observer, image, _) = broker.start(no_controller()).await;
     assert_eq!(observer.status().end, ids[0].end);
     assert!(image.topics().count() > 100);
     observer.shutdown().await;
-    assert!(dump(&copy.metadata_dir())[0].0 > 0);
+    assert!(dump(&broker.metadata_dir())[0].0 > 0);
     quorum.shutdown().await;
 }
 
@@ -348,8 +348,8 @@ fn batches(epoch: i32, high_watermark: i64, bytes: &[&Bytes]) -> io::Result<Meta
     response(epoch, high_watermark, Fetched::Batches(bytes.into()))
 }
 
-fn diverging(epoch: i32, of: i32, end: i64) -> io::Result<MetadataFetchResponse> {
-    response(epoch, -1, Fetched::Diverging { epoch: LeaderEpoch(of), end: Offset(end) })
+fn diverging(epoch: i32, diverging_epoch: i32, end: i64) -> io::Result<MetadataFetchResponse> {
+    response(epoch, -1, Fetched::Diverging { epoch: LeaderEpoch(diverging_epoch), end: Offset(end) })
 }
 
 /// Returns the given responses in order, then never responds again. Records the requests.
@@ -400,7 +400,7 @@ async fn uncommitted_records_are_truncated() {
     let script = ScriptedSource::new(vec![
         // Cut the second batch short, so that the observer has to fetch it again.
         batches(1, -1, &[&first, &lost.slice(..lost.len() - 1)]),
-        // Report high watermarks that fall within a batch. They should commit none of that batch's records.
+        // Report high watermarks in the middle of a batch. A partly covered batch should not count as committed.
         batches(1, 1, &[&lost]),
         batches(1, 3, &[]),
         batches(2, -1, &[&also_lost]),
@@ -410,8 +410,8 @@ async fn uncommitted_records_are_truncated() {
         batches(4, 4, &[&last]),
     ]);
     let requests = script.requests.clone();
-    let copy = ObserverNode::formatted(|_| {});
-    let (observer, _, applied) = copy.start(script).await;
+    let broker = ObserverNode::formatted(|_| {});
+    let (observer, _, applied) = broker.start(script).await;
     reaches(&observer, Offset(4)).await;
     assert_eq!(observer.status().epoch, LeaderEpoch(4));
     observer.shutdown().await;
@@ -422,7 +422,7 @@ async fn uncommitted_records_are_truncated() {
     assert!(image.topic("instead").is_some() && image.topic("lost").is_none());
     assert_eq!(positions(&requests)[..7], [(0, 0), (2, 1), (4, 1), (4, 1), (5, 2), (2, 1), (3, 3)]);
     let expected = [(0, first.to_vec()), (2, instead.to_vec()), (3, last.to_vec())];
-    assert_eq!(dump(&copy.metadata_dir()), expected);
+    assert_eq!(dump(&broker.metadata_dir()), expected);
 }
 
 #[tokio::test(start_paused = true)]
@@ -431,44 +431,44 @@ async fn truncation_ends_at_a_batch_boundary() {
     let written = batches(3, 2, &[&first, &lost, &also_lost]);
     let instead = batch(2, 5, &["instead"]);
     // Try a diverging epoch unknown to the observer, one that ends within a batch, and one that ends between batches.
-    for (diverging_response, to) in
+    for (diverging_response, position) in
         [(diverging(5, 2, 6), (2, 1)), (diverging(5, 3, 3), (2, 1)), (diverging(5, 3, 4), (4, 3))]
     {
-        let again = if to.0 == 2 { batches(5, 3, &[&instead]) } else { batches(5, 5, &[&batch(4, 5, &["f"])]) };
+        let resumed = if position.0 == 2 { batches(5, 3, &[&instead]) } else { batches(5, 5, &[&batch(4, 5, &["f"])]) };
         let script = ScriptedSource::new(vec![
             written.as_ref().map(MetadataFetchResponse::clone).map_err(|_| unreachable!()),
             diverging_response,
-            again,
+            resumed,
         ]);
-        let (requests, copy) = (script.requests.clone(), ObserverNode::formatted(|_| {}));
-        let (observer, ..) = copy.start(script).await;
+        let (requests, broker) = (script.requests.clone(), ObserverNode::formatted(|_| {}));
+        let (observer, ..) = broker.start(script).await;
         reaches(&observer, Offset(3)).await;
-        assert_eq!(positions(&requests)[..3], [(0, 0), (5, 3), to]);
+        assert_eq!(positions(&requests)[..3], [(0, 0), (5, 3), position]);
         observer.shutdown().await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn committed_records_are_never_truncated() {
+async fn an_observer_fails_rather_than_truncate_committed_records_or_skip_unknown_ones() {
     let first = batch(0, 1, &["a", "b"]);
     let behind = SnapshotId { epoch: LeaderEpoch(3), end: Offset(1) };
     let snapshot = response(3, 9, Fetched::Snapshot(behind));
     for divergence in [diverging(3, 1, 1), diverging(3, 0, 0), snapshot] {
-        let copy = ObserverNode::formatted(|_| {});
-        let (observer, ..) = copy.start(ScriptedSource::new(vec![batches(1, 2, &[&first]), divergence])).await;
+        let broker = ObserverNode::formatted(|_| {});
+        let (observer, ..) = broker.start(ScriptedSource::new(vec![batches(1, 2, &[&first]), divergence])).await;
         let reason = reason(&observer).await;
         assert!(reason.contains("diverges") && reason.contains("remove"), "{reason}");
         assert!(reason.contains(METADATA_DIR), "{reason}");
         assert_eq!(observer.status().end, Offset(2));
         observer.shutdown().await;
-        assert_eq!(dump(&copy.metadata_dir()), [(0, first.to_vec())]);
+        assert_eq!(dump(&broker.metadata_dir()), [(0, first.to_vec())]);
     }
     // Send a record of an unknown type. The observer should stop and report the record's offset.
     let unknown = [Bytes::from_static(&[1, 0xff, 0x7f, 0])];
     let unknown =
         batches::record_batches(Offset(0), LeaderEpoch(1), Timestamp(7), unknown, (100, 9)).unwrap().remove(0);
-    let copy = ObserverNode::formatted(|_| {});
-    let (observer, ..) = copy.start(ScriptedSource::new(vec![batches(1, 1, &[&unknown])])).await;
+    let broker = ObserverNode::formatted(|_| {});
+    let (observer, ..) = broker.start(ScriptedSource::new(vec![batches(1, 1, &[&unknown])])).await;
     let reason = reason(&observer).await;
     assert!(reason.contains("the metadata record at offset 0 cannot be read"), "{reason}");
 }
@@ -481,19 +481,19 @@ async fn invalid_responses_are_rejected_with_backoff() {
         bytes[at] ^= 1;
         Bytes::from(bytes)
     };
-    let whole = next.len();
+    let batch_len = next.len();
     let script = ScriptedSource::new(vec![
         batches(2, 1, &[&first]),
         Err(io::ErrorKind::ConnectionReset.into()),
-        batches(2, 9, &[&corrupt(whole - 1)]),
+        batches(2, 9, &[&corrupt(batch_len - 1)]),
         batches(2, 9, &[&corrupt(16)]),
-        batches(2, 9, &[&next.slice(..whole - 1)]),
+        batches(2, 9, &[&next.slice(..batch_len - 1)]),
         batches(2, 9, &[&Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n      ")]),
         batches(2, 9, &[&first]),
         batches(2, 9, &[&batch(2, 2, &["gap"])]),
         batches(2, 9, &[&next, &batch(3, 2, &["gap"])]),
         batches(2, 9, &[&batch(1, 3, &["of a future epoch"])]),
-        batches(2, 9, &[&batch(1, 1, &["of before"])]),
+        batches(2, 9, &[&batch(1, 1, &["of an older epoch"])]),
         diverging(2, 2, 5),
         response(2, 9, Fetched::Snapshot(SnapshotId { epoch: LeaderEpoch(-1), end: Offset(-1) })),
         // A valid response from a new leader; then one from the old leader, which does not know that it was deposed.
@@ -501,9 +501,9 @@ async fn invalid_responses_are_rejected_with_backoff() {
         batches(2, 9, &[&batch(1, 2, &["of a deposed leader"])]),
         batches(3, 2, &[&next]),
     ]);
-    let copy = ObserverNode::formatted(|_| {});
+    let broker = ObserverNode::formatted(|_| {});
     let requests = script.requests.clone();
-    let (observer, _, applied) = copy.start(script).await;
+    let (observer, _, applied) = broker.start(script).await;
     reaches(&observer, Offset(2)).await;
     assert_eq!(observer.status().leader, Some(ONE));
     observer.shutdown().await;
@@ -511,11 +511,11 @@ async fn invalid_responses_are_rejected_with_backoff() {
     assert!(positions(&requests)[1..16].iter().all(|position| *position == (1, 2)), "{:?}", positions(&requests));
     // Check the gaps between requests: the backoff should double up to a second, and be reset after a success.
     let waits = [0, 50, 100, 200, 400, 800, 1000, 1000, 1000, 1000, 1000, 1000, 1000, 0, 50];
-    let at: Vec<i64> = requests.lock().iter().map(|request| request.2).collect();
-    for (gap, longest) in at.windows(2).map(|pair| pair[1] - pair[0]).zip(waits) {
-        assert!((longest / 2..=longest + 2).contains(&gap), "{gap} ms instead of {longest}: {at:?}");
+    let sent_at: Vec<i64> = requests.lock().iter().map(|request| request.2).collect();
+    for (gap, longest) in sent_at.windows(2).map(|pair| pair[1] - pair[0]).zip(waits) {
+        assert!((longest / 2..=longest + 2).contains(&gap), "{gap} ms instead of {longest}: {sent_at:?}");
     }
-    assert_eq!(dump(&copy.metadata_dir()), [(0, first.to_vec()), (1, next.to_vec())]);
+    assert_eq!(dump(&broker.metadata_dir()), [(0, first.to_vec()), (1, next.to_vec())]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -550,31 +550,31 @@ async fn an_incomplete_or_corrupt_snapshot_is_rejected() {
         ..ScriptedSource::new(vec![batches(1, 1, &[&batch(0, 1, &["old"])])])
     };
     script.responses.lock().extend((0..8).map(|_| snapshot_response()));
-    let left = script.responses.clone();
-    let copy = ObserverNode::formatted(|_| {});
-    let (observer, _, applied) = copy.start(script).await;
+    let unsent = script.responses.clone();
+    let broker = ObserverNode::formatted(|_| {});
+    let (observer, _, applied) = broker.start(script).await;
     reaches(&observer, id.end).await;
     assert_eq!(*observer.watch().borrow().image, image_in_snapshot(&node.metadata_dir(), id));
     assert_eq!(applied.lock().iter().map(|one| one.end).collect::<Vec<_>>(), [Offset(1), id.end]);
-    assert!(left.lock().is_empty(), "each invalid chunk should be rejected at once");
+    assert!(unsent.lock().is_empty(), "each failed download should lead to a new fetch");
     observer.shutdown().await;
-    assert_eq!(snapshot::list(&copy.metadata_dir()).unwrap(), [id]);
+    assert_eq!(snapshot::list(&broker.metadata_dir()).unwrap(), [id]);
     // Check that the old log is gone, and that the only segment starts at the snapshot's end offset.
-    let logs: Vec<_> = copy.files().into_iter().filter(|name| name.ends_with(".log")).collect();
+    let logs: Vec<_> = broker.files().into_iter().filter(|name| name.ends_with(".log")).collect();
     assert_eq!(logs, [format!("{:020}.log", id.end.0)]);
 }
 
 #[tokio::test]
 async fn an_observers_directory_is_locked_and_belongs_to_one_node() {
-    let copy = ObserverNode::formatted(|_| {});
+    let broker = ObserverNode::formatted(|_| {});
     let start =
         |config: ObserverConfig| async { Observer::start(config, None, Arc::new(no_controller()), |_| {}).await.err() };
-    let (observer, ..) = copy.start(no_controller()).await;
-    assert!(matches!(start(copy.config.clone()).await, Some(StartError::Lock(_))));
+    let (observer, ..) = broker.start(no_controller()).await;
+    assert!(matches!(start(broker.config.clone()).await, Some(StartError::Lock(_))));
     observer.shutdown().await;
-    let other = ObserverConfig { node_id: NodeId(8), ..copy.config.clone() };
+    let other = ObserverConfig { node_id: NodeId(8), ..broker.config.clone() };
     assert!(matches!(start(other).await, Some(StartError::OtherNode(_, OBSERVER))));
     let empty = tempfile::tempdir().unwrap();
-    let bare = ObserverConfig { dir: empty.path().to_owned(), ..copy.config.clone() };
-    assert!(matches!(start(bare).await, Some(StartError::NotFormatted(_))));
+    let unformatted = ObserverConfig { dir: empty.path().to_owned(), ..broker.config.clone() };
+    assert!(matches!(start(unformatted).await, Some(StartError::NotFormatted(_))));
 }

@@ -63,20 +63,20 @@ impl History {
 
     /// Elects a leader that has the committed records, but may lack uncommitted ones.
     fn elect(&mut self) {
-        let lost = self.log.iter().filter(|one| one.base >= self.committed).count() as u64;
-        let keep = self.log.len() - self.dice.below(lost + 1) as usize;
+        let uncommitted = self.log.iter().filter(|one| one.base >= self.committed).count() as u64;
+        let keep = self.log.len() - self.dice.below(uncommitted + 1) as usize;
         let before = self.log.clone();
         self.log.truncate(keep);
         // Sometimes re-elect a deposed leader, whose log diverges after the committed records.
-        let is_old = |one: &&Batch| one.end <= self.committed;
-        let has_all = self.deposed_log.iter().filter(is_old).map(|one| &one.bytes).eq(self
+        let is_committed = |one: &&Batch| one.end <= self.committed;
+        let has_all_committed = self.deposed_log.iter().filter(is_committed).map(|one| &one.bytes).eq(self
             .log
             .iter()
-            .filter(is_old)
+            .filter(is_committed)
             .map(|one| &one.bytes));
-        let goes_on =
+        let has_uncommitted_tail =
             self.deposed_log.iter().find(|one| one.end > self.committed).is_some_and(|one| one.base == self.committed);
-        if has_all && goes_on && self.dice.below(2) == 0 {
+        if has_all_committed && has_uncommitted_tail && self.dice.below(2) == 0 {
             self.log = std::mem::replace(&mut self.deposed_log, before);
         } else if self.dice.below(2) == 0 {
             self.deposed_log = before;
@@ -87,14 +87,14 @@ impl History {
 
     /// Commits up to a random batch of this epoch. A Raft leader commits batches of earlier epochs only indirectly.
     fn commit(&mut self) {
-        let more: Vec<i64> = self
+        let committable_ends: Vec<i64> = self
             .log
             .iter()
             .filter(|one| one.end > self.committed && one.epoch == self.epoch)
             .map(|one| one.end)
             .collect();
-        if !more.is_empty() {
-            self.committed = more[self.dice.below(more.len() as u64) as usize];
+        if !committable_ends.is_empty() {
+            self.committed = committable_ends[self.dice.below(committable_ends.len() as u64) as usize];
             self.knows_high_watermark = true;
         }
     }
@@ -124,8 +124,8 @@ impl History {
         let fetched = if known.0 != last_epoch || known.1 < from {
             Fetched::Diverging { epoch: LeaderEpoch(known.0), end: Offset(known.1) }
         } else {
-            let most = 1 + self.dice.below(4) as usize;
-            let rest = self.log.iter().filter(|one| one.end > from).take(most);
+            let max_batches = 1 + self.dice.below(4) as usize;
+            let rest = self.log.iter().filter(|one| one.end > from).take(max_batches);
             let mut bytes = rest.flat_map(|one| one.bytes.iter().copied()).collect::<Vec<_>>();
             let first = self.log.iter().find(|one| one.end > from).map_or(0, |one| one.bytes.len());
             // Cut the response at a random byte after the first batch, as a size limit would.
@@ -176,21 +176,21 @@ impl MetadataSource for Controllers {
 
 async fn follow(seed: u64) {
     let history = Arc::new(Mutex::new(History::new(seed)));
-    let copy = ObserverNode::formatted(|config| {
+    let node = ObserverNode::formatted(|config| {
         config.log.snapshot_bytes = 2_000;
         config.log.segment_bytes = 4_096;
         config.log.retention_bytes = [-1, 0][(seed % 2) as usize];
     });
-    let mut all: BTreeMap<i64, AppliedImage> = BTreeMap::new();
+    let mut published: BTreeMap<i64, AppliedImage> = BTreeMap::new();
     let mut dice = Dice(seed + 77);
     loop {
         let until = history.lock().fetches + 10 + dice.below(60) as u32;
-        let (observer, image, applied) = copy.start(Controllers(history.clone())).await;
+        let (observer, image, applied) = node.start(Controllers(history.clone())).await;
         assert!(
-            *image == Image::default() || all.values().any(|known| known.image == image),
+            *image == Image::default() || published.values().any(|known| known.image == image),
             "the initial image should be empty or previously published"
         );
-        let first = image.topics().count();
+        let initial_topic_count = image.topics().count();
         while history.lock().fetches < until.min(MAX_FETCHES + 1) && observer.status().failure.is_none() {
             host::task::sleep(std::time::Duration::from_millis(10)).await;
         }
@@ -203,25 +203,25 @@ async fn follow(seed: u64) {
         observer.shutdown().await;
         let applied = std::mem::take(&mut *applied.lock());
         assert!(applied.windows(2).all(|pair| pair[0].end < pair[1].end));
-        assert!(applied.iter().all(|one| one.image.topics().count() > first), "images should only grow");
-        all.extend(applied.into_iter().map(|one| (one.end.0, one)));
+        assert!(applied.iter().all(|one| one.image.topics().count() > initial_topic_count), "images should only grow");
+        published.extend(applied.into_iter().map(|one| (one.end.0, one)));
         if done {
             break;
         }
     }
     let history = history.lock();
-    for (end, AppliedImage { image, epoch, .. }) in &all {
-        let before: Vec<&String> =
+    for (end, AppliedImage { image, epoch, .. }) in &published {
+        let expected_topics: Vec<&String> =
             history.log.iter().take_while(|one| one.end <= *end).flat_map(|one| &one.names).collect();
-        assert!(before.len() as i64 == *end, "offset {end} should be the end of a committed batch");
-        assert_eq!(image.topics().count(), before.len(), "at {end}");
+        assert!(expected_topics.len() as i64 == *end, "offset {end} should be the end of a committed batch");
+        assert_eq!(image.topics().count(), expected_topics.len(), "at {end}");
         assert_eq!(history.epoch_at(*end), epoch.0, "at {end}");
-        assert!(before.iter().all(|name| image.topic(name).is_some()), "at {end}");
+        assert!(expected_topics.iter().all(|name| image.topic(name).is_some()), "at {end}");
     }
-    let log = dump(&copy.metadata_dir());
+    let log = dump(&node.metadata_dir());
     let from = log.first().map_or(history.end(), |(base, _)| *base);
-    let theirs = history.log.iter().filter(|one| one.base >= from).map(|one| (one.base, one.bytes.to_vec()));
-    assert!(log == theirs.collect::<Vec<_>>(), "the observer's log should equal the leader's");
+    let leader_log = history.log.iter().filter(|one| one.base >= from).map(|one| (one.base, one.bytes.to_vec()));
+    assert!(log == leader_log.collect::<Vec<_>>(), "the observer's log should equal the leader's");
 }
 
 #[tokio::test(start_paused = true)]

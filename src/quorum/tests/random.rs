@@ -1,5 +1,5 @@
-//! Random schedules of crashes, network partitions and slow networks: no acknowledged event is lost, and all logs are
-//! equal.
+//! Random schedules of crashes, network partitions and slow networks: no acknowledged event is lost, and all logs end
+//! up equal.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -72,15 +72,15 @@ async fn history(seed: u64) {
             cluster.start(node).await;
         }
     }
-    let mut last = None;
+    let mut final_offset = None;
     for turn in 0..5 {
         let leader = cluster.leader().await;
         if let Ok(Ok(())) = task::timeout(LONG, create(&leader, &format!("last-{turn}"))).await {
-            last = Some(leader.status().end);
+            final_offset = Some(leader.status().end);
             break;
         }
     }
-    cluster.all_reach(last.expect("the healed cluster should commit events")).await;
+    cluster.all_reach(final_offset.expect("the healed cluster should commit events")).await;
     let image = cluster.stop_and_compare().await;
     for name in acknowledged {
         assert!(image.topic(&name).is_some(), "the acknowledged topic {name} should exist");

@@ -4,7 +4,7 @@ use super::*;
 use crate::epochs::EpochCache;
 use proptest::prelude::*;
 
-/// A log with one offset for each record, and its leader epochs.
+/// An in-memory log with a leader epoch cache and no offset gaps.
 #[derive(Clone, Debug, Default)]
 struct Log {
     start: i64,
@@ -68,14 +68,14 @@ impl Log {
     }
 }
 
-/// Carries out the next step, copying up to `most` records. Returns true if there was something to do.
-fn step(current: &Log, future: &mut Log, most: usize) -> bool {
+/// Carries out the next step, copying up to `max_records` records. Returns true if there was something to do.
+fn step(current: &Log, future: &mut Log, max_records: usize) -> bool {
     match next_step(current, future) {
         FutureLogStep::UpToDate => return false,
         FutureLogStep::Truncate(offset) => future.truncate(offset.0),
         FutureLogStep::StartAt(offset) => future.restart(offset.0),
         FutureLogStep::Copy(from) => {
-            let records = current.records.iter().skip((from.0 - current.base) as usize).take(most);
+            let records = current.records.iter().skip((from.0 - current.base) as usize).take(max_records);
             records.copied().collect::<Vec<_>>().into_iter().for_each(|(epoch, value)| future.append(epoch, value));
         }
     }
@@ -93,6 +93,7 @@ enum Event {
     /// A leader change that starts an epoch without appending any records.
     EmptyEpoch,
     RecordsDeleted(i64),
+    /// The current log is emptied, and starts again this many offsets after its old end.
     Restarted(i64),
     Copy(usize),
     /// A crash that loses this many unflushed records of the future log.
@@ -130,13 +131,13 @@ proptest! {
                     epoch += 1;
                     current.epochs.assign(LeaderEpoch(epoch), current.end());
                 }
-                Event::RecordsDeleted(offset) => current.delete_before(current.start + offset),
+                Event::RecordsDeleted(count) => current.delete_before(current.start + count),
                 Event::Restarted(ahead) => {
                     current.restart(current.end().0 + ahead);
                     epoch += 1;
                 }
-                Event::Copy(most) => {
-                    step(&current, &mut future, most);
+                Event::Copy(max_records) => {
+                    step(&current, &mut future, max_records);
                 }
                 Event::Crashed(count) => future.truncate((future.end().0 - count).max(future.base)),
             }

@@ -25,8 +25,8 @@ fn epochs_and_start_offsets_increase() {
         (&[(2, 6), (3, 6)], &[(3, 6)]),
         (&[(0, 0), (-1, 5), (1, -1)], &[(0, 0)]),
     ];
-    for (given, left) in table {
-        assert_eq!(entries(&cache(given)), *left, "{given:?}");
+    for (given, expected) in table {
+        assert_eq!(entries(&cache(given)), *expected, "{given:?}");
     }
     assert!(!cache(&[(2, 10)]).assign(LeaderEpoch(2), Offset(10)), "the cache should report no change");
 }
@@ -59,9 +59,9 @@ fn epochs_are_found_by_offset() {
 fn truncation_removes_epochs_at_both_ends() {
     let known = cache(&[(2, 6), (3, 8), (4, 11)]);
     let from_start = |offset| {
-        let mut cut = known.clone();
-        let changed = cut.truncate_from_start(Offset(offset));
-        (changed, entries(&cut))
+        let mut truncated = known.clone();
+        let changed = truncated.truncate_from_start(Offset(offset));
+        (changed, entries(&truncated))
     };
     assert_eq!(from_start(5), (false, vec![(2, 6), (3, 8), (4, 11)]));
     assert_eq!(from_start(6), (false, vec![(2, 6), (3, 8), (4, 11)]));
@@ -69,9 +69,9 @@ fn truncation_removes_epochs_at_both_ends() {
     assert_eq!(from_start(9), (true, vec![(3, 9), (4, 11)]));
     assert_eq!(from_start(99), (true, vec![(4, 99)]));
     let from_end = |offset| {
-        let mut cut = known.clone();
-        let changed = cut.truncate_from_end(Offset(offset));
-        (changed, entries(&cut))
+        let mut truncated = known.clone();
+        let changed = truncated.truncate_from_end(Offset(offset));
+        (changed, entries(&truncated))
     };
     assert_eq!(from_end(-1), (false, vec![(2, 6), (3, 8), (4, 11)]));
     assert_eq!(from_end(12), (false, vec![(2, 6), (3, 8), (4, 11)]));

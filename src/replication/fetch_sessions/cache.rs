@@ -95,11 +95,11 @@ impl Cache {
         entry.size = size;
         self.by_last_use.insert((now, id));
         let value = (entry.privileged, size, id);
-        let settled = now.ms_since(entry.created) > EVICTION_MS;
-        if settled {
+        let protection_expired = now.ms_since(entry.created) > EVICTION_MS;
+        if protection_expired {
             self.evictable_by_all.insert(value);
         }
-        if settled || !entry.privileged {
+        if protection_expired || !entry.privileged {
             self.evictable_by_privileged.insert(value);
         }
     }
@@ -138,9 +138,9 @@ impl Cache {
     fn sessions_to_evict(&self, privileged: bool, size: usize, now: Timestamp) -> Option<BTreeSet<i32>> {
         let stale = self.by_last_use.iter().take_while(|(used, _)| now.ms_since(*used) > EVICTION_MS);
         // Let a consumer evict at most one non-stale session, so that one huge session cannot displace all others.
-        let (evictable, most) =
+        let (evictable, max_non_stale) =
             if privileged { (&self.evictable_by_privileged, usize::MAX) } else { (&self.evictable_by_all, 1) };
-        let less_valuable = evictable.iter().take_while(|value| (privileged, size, 0) >= **value).take(most);
+        let less_valuable = evictable.iter().take_while(|value| (privileged, size, 0) >= **value).take(max_non_stale);
         let mut candidates = stale.map(|(_, id)| *id).chain(less_valuable.map(|(_, _, id)| *id));
         let (mut ids, mut partitions) = (BTreeSet::new(), self.partitions.saturating_add(size));
         while self.entries.len() - ids.len() >= self.max_sessions || partitions > self.max_partitions {

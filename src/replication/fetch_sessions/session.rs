@@ -74,7 +74,7 @@ impl FetchSession {
         self.position_of.contains_key(key)
     }
 
-    /// Adds and changes partitions, then removes the forgotten ones.
+    /// Adds or updates `partitions`, then removes the forgotten ones.
     pub(super) fn update(&mut self, partitions: &[(PartitionKey, SessionPartition)], forgotten: &[PartitionKey]) {
         for (key, fetch) in partitions {
             match self.position_of.get(key).and_then(|position| self.by_position.get_mut(position)) {
@@ -116,7 +116,7 @@ impl FetchSession {
 
     /// Returns true if the response must contain this partition, and caches its high watermark and log start offset
     /// (`FetchSession.CachedPartition.maybeUpdateResponseData`). Returns false for a partition that is no longer in the
-    /// session.
+    /// session. If the partition returned records, also moves it to the end of the read order.
     pub(super) fn must_respond(&mut self, key: &PartitionKey, status: &PartitionStatus) -> bool {
         let Some(position) = self.position_of.get(key).copied() else { return false };
         let Some(cached) = self.by_position.get_mut(&position) else { return false };

@@ -40,8 +40,8 @@ fn to_read(context: &FetchContext) -> Vec<(i32, i64)> {
     context.partitions().iter().map(|(key, fetch)| (key.partition.0, fetch.fetch_offset.0)).collect()
 }
 
-fn statuses(context: &FetchContext, change: impl Fn(i32) -> PartitionStatus) -> Vec<(PartitionKey, PartitionStatus)> {
-    context.partitions().iter().map(|(key, _)| (key.clone(), change(key.partition.0))).collect()
+fn statuses(context: &FetchContext, status: impl Fn(i32) -> PartitionStatus) -> Vec<(PartitionKey, PartitionStatus)> {
+    context.partitions().iter().map(|(key, _)| (key.clone(), status(key.partition.0))).collect()
 }
 
 const NOW: Timestamp = Timestamp(1_000_000);
@@ -93,7 +93,7 @@ fn the_response_after_an_error_always_contains_the_partition() {
 fn a_partition_with_records_moves_to_the_end() {
     let sessions = with_session();
     let context = sessions.begin(request(7, 1, &[(1, 6), (4, 0)], &[2]), NOW).unwrap();
-    assert_eq!(to_read(&context), [(0, 0), (1, 6), (4, 0)], "t-1 should stay in place, t-4 be added and t-2 removed");
+    assert_eq!(to_read(&context), [(0, 0), (1, 6), (4, 0)], "should update t-1 in place, add t-4 and remove t-2");
     let all = statuses(&context, |partition| PartitionStatus { has_records: partition == 0, ..UNCHANGED });
     assert_eq!(sessions.finish(&context, &all, NOW, || 0).include, [true, false, true], "t-0 and t-4 should be sent");
     let context = sessions.begin(request(7, 2, &[], &[]), NOW).unwrap();
@@ -137,7 +137,7 @@ fn session_epochs_wrap_to_1() {
     assert_eq!([next_epoch(0), next_epoch(i32::MAX), next_epoch(FINAL_EPOCH)], [1, 1, FINAL_EPOCH]);
 }
 
-/// Opens a session with `size` partitions. Returns the session id of the response.
+/// Opens a session with `size` partitions. Returns its id, or 0 if the cache has no room for it.
 fn open(sessions: &FetchSessions, from_follower: bool, size: i32, now: i64, id: i32) -> i32 {
     let partitions: Vec<_> = (0..size).map(|partition| (partition, 0)).collect();
     let request = SessionRequest { from_follower, ..request(0, INITIAL_EPOCH, &partitions, &[]) };
@@ -170,10 +170,10 @@ fn new_session_ids_are_drawn_until_one_is_unused() {
 
 #[test]
 fn the_total_number_of_partitions_is_limited() {
-    let most = 5;
+    let limit = 5;
     let sessions = FetchSessions::with_room(9, 5);
-    assert_eq!([open(&sessions, false, most - 1, 0, 1), open(&sessions, false, 2, 0, 2)], [1, 0]);
-    let more = request(1, 1, &[(most, 0), (most + 1, 0)], &[]);
+    assert_eq!([open(&sessions, false, limit - 1, 0, 1), open(&sessions, false, 2, 0, 2)], [1, 0]);
+    let more = request(1, 1, &[(limit, 0), (limit + 1, 0)], &[]);
     assert_eq!(sessions.begin(more, NOW), Err(ErrorCode::FetchSessionIdNotFound));
     assert_eq!((sessions.len(), sessions.partitions()), (0, 0));
 }
@@ -213,8 +213,8 @@ mod properties {
         ) {
             let sessions = FetchSessions::with_room(3, 12);
             let (mut now, mut id) = (0, 0);
-            for (session_id, epoch, partitions, forgotten, from_follower, later) in steps {
-                now += later;
+            for (session_id, epoch, partitions, forgotten, from_follower, elapsed_ms) in steps {
+                now += elapsed_ms;
                 let partitions: Vec<_> = partitions.into_iter().map(|partition| (partition, now)).collect();
                 let request = SessionRequest { from_follower, ..request(session_id, epoch, &partitions, &forgotten) };
                 let Ok(context) = sessions.begin(request, Timestamp(now)) else { continue };
@@ -236,18 +236,18 @@ mod properties {
 fn a_session_keeps_the_names_of_deleted_topics() {
     let sessions = FetchSessions::new(2);
     let id = TopicId::METADATA_TOPIC;
-    let here = PartitionKey { topic: TopicKey::Id(id), partition: PartitionIndex(0) };
-    let later = PartitionKey { partition: PartitionIndex(1), ..here.clone() };
+    let original = PartitionKey { topic: TopicKey::Id(id), partition: PartitionIndex(0) };
+    let added = PartitionKey { partition: PartitionIndex(1), ..original.clone() };
     let fetch = |session_id, epoch, key: &PartitionKey| SessionRequest {
         uses_topic_ids: true,
         partitions: vec![(key.clone(), fetch_from(0))],
         ..request(session_id, epoch, &[], &[])
     };
-    let context = sessions.begin(fetch(0, INITIAL_EPOCH, &here), NOW).unwrap();
+    let context = sessions.begin(fetch(0, INITIAL_EPOCH, &original), NOW).unwrap();
     sessions.finish(&context, &statuses(&context, |_| UNCHANGED), NOW, || 7);
     sessions.resolve_names(7, |_| Some("t".into()));
-    sessions.begin(fetch(7, 1, &later), NOW).unwrap();
+    sessions.begin(fetch(7, 1, &added), NOW).unwrap();
     sessions.resolve_names(7, |_| None);
-    assert_eq!(sessions.name_of(7, &here), Some("t".into()));
-    assert_eq!(sessions.name_of(7, &later), None, "a partition added after the deletion should have no topic name");
+    assert_eq!(sessions.name_of(7, &original), Some("t".into()));
+    assert_eq!(sessions.name_of(7, &added), None, "a partition added after the deletion should have no topic name");
 }

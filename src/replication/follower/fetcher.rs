@@ -86,11 +86,11 @@ impl Fetcher {
     /// Stops fetching a partition. Returns true if it was being fetched.
     pub fn remove(&mut self, key: TopicIdPartition) -> bool {
         self.clear_delay(key);
-        let followed = self.partitions.remove(&key).is_some();
-        if followed {
+        let was_fetched = self.partitions.remove(&key).is_some();
+        if was_fetched {
             self.changed.insert(key);
         }
-        followed
+        was_fetched
     }
 
     /// Returns the follower state of a partition; `None` if the partition is not being fetched.
@@ -105,6 +105,7 @@ impl Fetcher {
             self.changed.insert(key);
         }
         if self.session.is_full() {
+            // Build a full fetch request, which lists every partition that is ready.
             self.sent.clear();
             self.changed.clear();
             self.sent.extend(self.partitions.iter().filter_map(|(key, it)| Some((*key, it.request(now)?))));

@@ -119,12 +119,12 @@ fn a_diverging_log_is_truncated_to_the_end_of_the_last_common_epoch() {
 #[test]
 fn an_offset_out_of_range_is_reset_using_the_leaders_start_and_end_offsets() {
     let log = log_with(&[(1, 0)], 10);
-    let out = PartitionResponse::Failed(ErrorCode::OffsetOutOfRange);
-    assert_eq!(follow(&log).on_response(out, &log, backoff(0)), FollowerStep::ListOffsets);
+    let out_of_range = PartitionResponse::Failed(ErrorCode::OffsetOutOfRange);
+    assert_eq!(follow(&log).on_response(out_of_range, &log, backoff(0)), FollowerStep::ListOffsets);
     assert_eq!(follow(&log).on_leader_offsets(Offset(0), Offset(8), &log), FollowerStep::Truncate(Offset(8)));
     assert_eq!(follow(&log).on_leader_offsets(Offset(12), Offset(20), &log), FollowerStep::StartAt(Offset(12)));
     let mut behind = follow(&log);
-    let _ = behind.on_response(out, &log, backoff(0));
+    let _ = behind.on_response(out_of_range, &log, backoff(0));
     assert_eq!(behind.on_leader_offsets(Offset(5), Offset(20), &log), FollowerStep::Wait);
     assert!(behind.is_ready(Timestamp(0)));
 }
@@ -166,6 +166,7 @@ fn indexes(keys: impl IntoIterator<Item = TopicIdPartition>) -> Vec<i32> {
     keys.into_iter().map(|(_, index)| index.0).collect()
 }
 
+/// Returns the session id, the session epoch, the requested partitions and the forgotten partitions.
 fn shape(request: Option<FetchRequestData>) -> (i32, i32, Vec<i32>, Vec<i32>) {
     let request = request.unwrap();
     let requested = request.partitions.iter().map(|(key, _)| *key);
@@ -253,12 +254,12 @@ fn responses_to_outdated_requests_are_ignored() {
 #[test]
 fn results_of_an_old_leader_epoch_are_ignored() {
     let mut fetcher = fetcher();
-    let before = fetcher.current_follower(key(0)).unwrap().leader_epoch();
+    let old_epoch = fetcher.current_follower(key(0)).unwrap().leader_epoch();
     // Simulate a new leader epoch that arrives during a truncation. The truncation's result must be ignored.
     let _ = fetcher.add(key(0), LeaderEpoch(10), &log_with(&[(1, 0)], 10));
-    assert_eq!(fetcher.update(key(0), before, Offset(0), |it| it.truncated(Offset(5), None)), None);
+    assert_eq!(fetcher.update(key(0), old_epoch, Offset(0), |it| it.truncated(Offset(5), None)), None);
     assert_eq!(fetcher.follower(key(0)).unwrap().fetch_offset(), Offset(10));
-    fetcher.remove_in_epoch(key(0), before);
+    fetcher.remove_in_epoch(key(0), old_epoch);
     assert!(fetcher.follower(key(0)).is_some(), "a removal in an old leader epoch should be ignored");
     fetcher.remove_in_epoch(key(0), LeaderEpoch(10));
     assert!(fetcher.follower(key(0)).is_none());
@@ -277,7 +278,7 @@ fn there_is_no_request_without_a_ready_partition() {
 #[test]
 fn throttled_partitions_are_fetched_after_their_delay() {
     let mut fetcher = fetcher();
-    // Partition 0 is in sync, 1 lags, and 2 lags but is not throttled.
+    // Partitions 0 and 1 are throttled, and partitions 1 and 2 lag. Only partition 1 should be delayed.
     for (index, end) in [(0, 12), (1, 11), (2, 11)] {
         fetcher.update(key(index), LeaderEpoch(9), Offset(0), |it| it.appended(Offset(end), None, Offset(12))).unwrap();
     }

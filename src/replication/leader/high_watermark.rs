@@ -29,7 +29,7 @@ impl Leader {
         LeaderEffects { high_watermark: Some(committed), ..LeaderEffects::default() }
     }
 
-    /// Checks that an append with acks=all is allowed (`NotEnoughReplicasException`).
+    /// Checks that the ISR is large enough for an append with acks=all.
     ///
     /// # Errors
     /// [`ErrorCode::NotEnoughReplicas`] with fewer than `min.insync.replicas` in the ISR.
@@ -40,14 +40,14 @@ impl Leader {
         }
     }
 
-    /// Returns the outcome of an acks=all append up to `upto` (exclusive), or `None` while replicas in the ISR still
-    /// lack it (`Partition.checkEnoughReplicasReachOffset`).
-    pub fn acknowledged(&self, upto: Offset) -> Option<Result<(), ErrorCode>> {
-        if self.high_watermark < upto {
+    /// Returns the outcome of an acks=all append that ends at `end_offset` (exclusive), or `None` until the high
+    /// watermark reaches that offset (`Partition.checkEnoughReplicasReachOffset`).
+    pub fn acknowledged(&self, end_offset: Offset) -> Option<Result<(), ErrorCode>> {
+        if self.high_watermark < end_offset {
             return None;
         }
-        let counted = self.replicas.iter().filter(|id| self.in_maximal_isr(**id)).count();
-        Some(match counted < self.effective_min_isr() {
+        let maximal_isr_size = self.replicas.iter().filter(|id| self.in_maximal_isr(**id)).count();
+        Some(match maximal_isr_size < self.effective_min_isr() {
             true => Err(ErrorCode::NotEnoughReplicasAfterAppend),
             false => Ok(()),
         })

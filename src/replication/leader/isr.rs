@@ -1,7 +1,7 @@
 //! ISR expansion and shrinking: which change to propose, and what the controller's response means (KIP-497, KIP-903).
 //!
 //! ```text
-//!               expand, shrink             Altered, or a newer registration
+//!               expand, shrink               Altered, or newer metadata
 //!  no change  ------------------>  pending  ------------------------------>  no change
 //!                                  |     ^
 //!                                  +-----+  retriable error: send the same change again
@@ -16,7 +16,7 @@ use model::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, Timesta
 use super::progress::Progress;
 use super::{BrokerView, Leader, LeaderEffects};
 
-/// A new ISR for the controller (one partition of AlterPartition).
+/// A new ISR to propose to the controller (one partition of AlterPartition).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrChange {
     /// The leader epoch.

@@ -20,10 +20,11 @@ pub struct FollowerFetch {
 pub(super) struct Progress {
     start: Offset,
     end: Offset,
-    /// The leader's log end offset at the follower's last fetch, and the time of that fetch. If the next fetch reaches
-    /// `leader_end`, the follower counts as caught up as of `fetched_at`. This lets a follower stay in the ISR while
-    /// the leader appends continuously.
+    /// The leader's log end offset at the follower's last fetch. If the next fetch reaches this offset, the follower
+    /// counts as caught up as of `fetched_at`. This lets a follower stay in the ISR while the leader appends
+    /// continuously.
     leader_end: Offset,
+    /// The time of the follower's last fetch.
     fetched_at: Timestamp,
     caught_up_at: Timestamp,
     broker_epoch: Option<BrokerEpoch>,
@@ -51,10 +52,10 @@ impl Progress {
         *self = Self { caught_up_at: if in_sync { now } else { LONG_AGO }, ..Self::default() };
     }
 
-    /// Resets the lag tracking when this broker stays leader in a new epoch. `end` is the leader's log end offset.
-    pub(super) fn reset_for_new_epoch(&mut self, in_sync: bool, end: Offset, now: Timestamp) {
+    /// Resets the lag tracking when this broker stays leader in a new epoch.
+    pub(super) fn reset_for_new_epoch(&mut self, in_sync: bool, leader_end: Offset, now: Timestamp) {
         let since = if in_sync { now } else { LONG_AGO };
-        *self = Self { leader_end: end, fetched_at: since, caught_up_at: since, ..*self };
+        *self = Self { leader_end, fetched_at: since, caught_up_at: since, ..*self };
     }
 
     /// Updates the progress from a fetch. Returns true if the follower's log end offset changed.

@@ -19,8 +19,8 @@ impl Leader {
     /// Returns the in-sync followers whose logs contain the offset `from`.
     pub fn candidates(&self, from: Offset, now: Timestamp) -> impl Iterator<Item = Candidate> + '_ {
         let in_sync = self.followers.iter().filter(|(id, _)| self.isr.contains(id));
-        let able = in_sync.filter(move |(_, progress)| progress.end() >= from && progress.start() <= from);
-        able.map(move |(id, progress)| Candidate {
+        let with_offset = in_sync.filter(move |(_, progress)| progress.end() >= from && progress.start() <= from);
+        with_offset.map(move |(id, progress)| Candidate {
             node: *id,
             end: progress.end(),
             lag_ms: now.ms_since(progress.caught_up_at()),
@@ -38,6 +38,6 @@ pub fn closest_replica(
     if rack.is_empty() || leader_rack == Some(rack) {
         return None;
     }
-    let near = candidates.filter(|(_, candidate)| candidate.as_deref() == Some(rack)).map(|(candidate, _)| candidate);
-    near.max_by_key(|it| (it.end, std::cmp::Reverse(it.lag_ms), it.node)).map(|it| it.node)
+    let in_rack = candidates.filter(|(_, its_rack)| its_rack.as_deref() == Some(rack)).map(|(candidate, _)| candidate);
+    in_rack.max_by_key(|it| (it.end, std::cmp::Reverse(it.lag_ms), it.node)).map(|it| it.node)
 }

@@ -168,7 +168,7 @@ fn a_lagging_follower_holds_back_the_high_watermark_until_the_controller_removes
 }
 
 #[test]
-fn repeated_isr_expansions_do_not_keep_a_dead_follower_in_the_isr() {
+fn an_overdue_isr_shrink_is_proposed_as_soon_as_an_expansion_succeeds_or_is_rejected() {
     for rejected in [true, false] {
         let mut case = case(&[1, 2], 10, 10).at(1_001);
         let expansion = case.fetch(3, 10).isr_change.unwrap();
@@ -187,7 +187,7 @@ fn repeated_isr_expansions_do_not_keep_a_dead_follower_in_the_isr() {
 }
 
 #[test]
-fn a_fenced_follower_does_not_hold_back_the_high_watermark() {
+fn a_fenced_follower_outside_the_isr_does_not_hold_back_the_high_watermark() {
     let mut case = case(&[1, 2], 10, 10);
     let expansion = case.fetch(3, 10).isr_change.unwrap();
     let _ = case.complete(&expansion, IsrChangeResult::Failed(ErrorCode::IneligibleReplica));
@@ -261,16 +261,16 @@ fn a_caught_up_follower_outside_the_isr_holds_back_the_high_watermark() {
 
 #[test]
 fn a_failed_isr_change_is_retried_dropped_or_kept_pending() {
-    let retried = |error| {
+    let fail_with = |error| {
         let mut case = case(&[1, 2], 10, 10);
         let isr_change = case.fetch(3, 10).isr_change.unwrap();
         let again = case.complete(&isr_change, IsrChangeResult::Failed(error)).isr_change;
         (again.is_some(), case.fetch(3, 10).isr_change.is_some())
     };
     // Each pair says whether the same change is resent at once, and whether the next fetch proposes a new one.
-    assert_eq!(retried(ErrorCode::RequestTimedOut), (true, false));
-    assert_eq!(retried(ErrorCode::OperationNotAttempted), (false, true));
-    assert_eq!(retried(ErrorCode::InvalidUpdateVersion), (false, false), "the leader should wait for metadata");
+    assert_eq!(fail_with(ErrorCode::RequestTimedOut), (true, false));
+    assert_eq!(fail_with(ErrorCode::OperationNotAttempted), (false, true));
+    assert_eq!(fail_with(ErrorCode::InvalidUpdateVersion), (false, false), "the leader should wait for metadata");
 }
 
 #[test]
@@ -325,7 +325,7 @@ fn consumers_read_from_the_replica_in_their_rack() {
 #[test]
 fn the_low_watermark_is_the_lowest_log_start_offset_of_live_replicas() {
     let mut case = case(&[1, 2, 3], 10, 10);
-    let start_at = |case: &mut Case, follower: i32, log_start: i64| {
+    let report_log_start = |case: &mut Case, follower: i32, log_start: i64| {
         let fetch = FollowerFetch {
             follower: NodeId(follower),
             broker_epoch: BrokerEpoch(-1),
@@ -335,12 +335,12 @@ fn the_low_watermark_is_the_lowest_log_start_offset_of_live_replicas() {
         case.leader.on_follower_fetch(fetch, Timestamp(0), &case.brokers).unwrap().start_moved
     };
     let low = |case: &Case, start: i64| case.leader.low_watermark(Offset(start), &case.brokers).0;
-    assert!(start_at(&mut case, 2, 4));
+    assert!(report_log_start(&mut case, 2, 4));
     assert_eq!(low(&case, 5), -1, "the low watermark should be unknown until replica 3 has fetched");
-    assert!(start_at(&mut case, 3, 7));
+    assert!(report_log_start(&mut case, 3, 7));
     assert_eq!(low(&case, 5), 4);
-    assert!(start_at(&mut case, 2, 5));
-    assert!(!start_at(&mut case, 2, 5));
+    assert!(report_log_start(&mut case, 2, 5));
+    assert!(!report_log_start(&mut case, 2, 5));
     assert_eq!(low(&case, 6), 5);
     case.brokers.set(2, 2, false);
     assert_eq!(low(&case, 8), 7, "fenced broker 2 should be ignored");

@@ -8,7 +8,7 @@ use super::ProducerError;
 use crate::AppendOrigin;
 use crate::validate::BatchInfo;
 
-/// The maximum number of batches that an idempotent producer has in flight, and may therefore retry.
+/// How many batches are remembered to detect retries. An idempotent producer has at most this many in flight.
 const RETAINED_BATCHES: usize = 5;
 
 /// An appended batch (`BatchMetadata`).
@@ -73,8 +73,9 @@ impl ProducerStateEntry {
 
     /// Returns the retained batch with the same epoch and the same sequence numbers.
     pub(super) fn find_duplicate(&self, batch: &BatchInfo) -> Option<BatchMetadata> {
-        let same =
-            |w: &&BatchMetadata| w.first_sequence() == batch.base_sequence && w.last_sequence == batch.last_sequence;
+        let same = |retained: &&BatchMetadata| {
+            retained.first_sequence() == batch.base_sequence && retained.last_sequence == batch.last_sequence
+        };
         if batch.producer_epoch == self.epoch { self.batches.iter().find(same).copied() } else { None }
     }
 
@@ -123,7 +124,7 @@ impl ProducerStateEntry {
     }
 
     /// Applies a data batch. Returns true if it starts a transaction.
-    pub(super) fn append(&mut self, batch: &BatchInfo, first: Offset, last_offset: Offset) -> bool {
+    pub(super) fn append(&mut self, batch: &BatchInfo, first_offset: Offset, last_offset: Offset) -> bool {
         self.set_epoch(batch.producer_epoch);
         if self.batches.len() == RETAINED_BATCHES {
             self.batches.remove(0);
@@ -137,7 +138,7 @@ impl ProducerStateEntry {
         self.last_timestamp = batch.max_timestamp;
         let begins = batch.is_transactional && self.transaction.is_none();
         if begins {
-            self.transaction = Some(first);
+            self.transaction = Some(first_offset);
         }
         begins
     }

@@ -103,14 +103,14 @@ fn row(rest: &mut &[u8]) -> (ProducerId, ProducerStateEntry) {
     let offset_delta = rest.get_i32();
     let timestamp = Timestamp(rest.get_i64());
     let coordinator_epoch = rest.get_i32();
-    let first = Offset(rest.get_i64());
-    let written = BatchMetadata { last_sequence, last_offset, offset_delta, timestamp };
+    let transaction_start = Offset(rest.get_i64());
+    let last_batch = BatchMetadata { last_sequence, last_offset, offset_delta, timestamp };
     let entry = ProducerStateEntry {
         epoch,
         coordinator_epoch,
         last_timestamp: timestamp,
-        transaction: (first.0 >= 0).then_some(first),
-        batches: if last_offset.0 >= 0 { vec![written] } else { Vec::new() },
+        transaction: (transaction_start.0 >= 0).then_some(transaction_start),
+        batches: if last_offset.0 >= 0 { vec![last_batch] } else { Vec::new() },
     };
     (id, entry)
 }

@@ -63,7 +63,7 @@ const FENCED: Result<i64, ErrorCode> = Err(ErrorCode::InvalidProducerEpoch);
 
 #[test]
 fn sequence_numbers_must_be_in_order_or_duplicates() {
-    let mut log = Producers::default();
+    let mut state = Producers::default();
     let table = [
         (batch(0, 0, 3), Ok(0)),
         (batch(0, 3, 1), Ok(3)),
@@ -77,21 +77,21 @@ fn sequence_numbers_must_be_in_order_or_duplicates() {
         (batch(1, 1, 1), Ok(6)),
     ];
     for (batch, expected) in table {
-        assert_eq!(send(&mut log, &batch), expected, "{:?} {:?}", batch.producer_epoch, batch.base_sequence);
+        assert_eq!(send(&mut state, &batch), expected, "{:?} {:?}", batch.producer_epoch, batch.base_sequence);
     }
 }
 
 #[test]
 fn the_last_five_batches_are_retained() {
-    let mut log = Producers::default();
+    let mut state = Producers::default();
     for sequence in 0..6 {
-        assert_eq!(send(&mut log, &batch(0, sequence, 1)), Ok(i64::from(sequence)));
+        assert_eq!(send(&mut state, &batch(0, sequence, 1)), Ok(i64::from(sequence)));
     }
     for sequence in 1..6 {
-        assert_eq!(send(&mut log, &batch(0, sequence, 1)), Ok(i64::from(sequence)));
+        assert_eq!(send(&mut state, &batch(0, sequence, 1)), Ok(i64::from(sequence)));
     }
-    assert_eq!(send(&mut log, &batch(0, 0, 1)), OUT_OF_ORDER, "the oldest of six batches should be forgotten");
-    let duplicate = log.check(&batch(0, 5, 1), AppendOrigin::Client, TransactionCheck::EpochOnly);
+    assert_eq!(send(&mut state, &batch(0, 0, 1)), OUT_OF_ORDER, "the oldest of six batches should be forgotten");
+    let duplicate = state.check(&batch(0, 5, 1), AppendOrigin::Client, TransactionCheck::EpochOnly);
     let written =
         BatchMetadata { last_sequence: Sequence(5), last_offset: Offset(5), offset_delta: 0, timestamp: Timestamp(50) };
     assert_eq!(duplicate, Ok(BatchCheck::Duplicate(written)));
@@ -99,31 +99,32 @@ fn the_last_five_batches_are_retained() {
 
 #[test]
 fn sequence_numbers_wrap() {
-    let mut log = Producers::starting_at(Offset(10));
+    let mut state = Producers::starting_at(Offset(10));
     assert_eq!(
-        send(&mut log, &batch(0, i32::MAX - 1, 4)),
+        send(&mut state, &batch(0, i32::MAX - 1, 4)),
         Ok(10),
-        "the producer may have expired, so any sequence number should be accepted"
+        "an unknown producer should be able to start at any sequence number"
     );
-    assert_eq!(send(&mut log, &batch(0, 2, 1)), Ok(14));
-    assert_eq!(send(&mut log, &batch(0, i32::MAX - 1, 4)), Ok(10), "a duplicate that wraps should be recognized");
-    let mut log = Producers::starting_at(Offset(10));
-    assert_eq!([send(&mut log, &batch(0, i32::MAX, 1)), send(&mut log, &batch(0, 0, 1))], [Ok(10), Ok(11)]);
+    assert_eq!(send(&mut state, &batch(0, 2, 1)), Ok(14));
+    assert_eq!(send(&mut state, &batch(0, i32::MAX - 1, 4)), Ok(10), "a duplicate that wraps should be recognized");
+    let mut state = Producers::starting_at(Offset(10));
+    assert_eq!([send(&mut state, &batch(0, i32::MAX, 1)), send(&mut state, &batch(0, 0, 1))], [Ok(10), Ok(11)]);
 }
 
 #[test]
 fn a_partition_that_never_had_records_requires_sequence_0() {
-    let mut log = Producers::default();
-    assert_eq!(send(&mut log, &batch(0, 1, 1)), OUT_OF_ORDER, "a first batch with sequence 1 should be rejected");
-    assert_eq!([send(&mut log, &batch(0, 0, 1)), send(&mut log, &batch(0, 1, 1))], [Ok(0), Ok(1)]);
+    let mut state = Producers::default();
+    assert_eq!(send(&mut state, &batch(0, 1, 1)), OUT_OF_ORDER, "a first batch with sequence 1 should be rejected");
+    assert_eq!([send(&mut state, &batch(0, 0, 1)), send(&mut state, &batch(0, 1, 1))], [Ok(0), Ok(1)]);
 }
 
 #[test]
 fn only_client_batches_have_their_sequence_numbers_checked() {
-    let mut log = Producers::default();
-    log.append(&batch(3, 0, 1), Offset(0));
-    let check =
-        |batch: &BatchInfo, origin| log.check(batch, origin, TransactionCheck::EpochOnly).map_err(|error| error.code());
+    let mut state = Producers::default();
+    state.append(&batch(3, 0, 1), Offset(0));
+    let check = |batch: &BatchInfo, origin| {
+        state.check(batch, origin, TransactionCheck::EpochOnly).map_err(|error| error.code())
+    };
     assert_eq!(check(&batch(3, -1, 1), AppendOrigin::Coordinator), Ok(BatchCheck::New));
     assert_eq!(check(&batch(2, -1, 1), AppendOrigin::Coordinator), Err(ErrorCode::InvalidProducerEpoch));
     assert_eq!(
@@ -137,64 +138,64 @@ fn only_client_batches_have_their_sequence_numbers_checked() {
 
 #[test]
 fn transactions_hold_back_the_last_stable_offset_until_their_markers_are_replicated() {
-    let mut log = Producers::starting_at(Offset(10));
-    log.append(&in_transaction(0, 0, 2), Offset(10));
-    log.append(&of(7, in_transaction(0, 0, 1)), Offset(12));
-    assert_eq!(log.first_unstable_offset(), Some(Offset(10)));
-    assert!(log.has_ongoing_transaction(ProducerId(PID), ProducerEpoch(0)));
-    assert!(!log.has_ongoing_transaction(ProducerId(PID), ProducerEpoch(1)));
-    let completed = log.append(&marker(0, false, 1), Offset(13)).unwrap();
+    let mut state = Producers::starting_at(Offset(10));
+    state.append(&in_transaction(0, 0, 2), Offset(10));
+    state.append(&of(7, in_transaction(0, 0, 1)), Offset(12));
+    assert_eq!(state.first_unstable_offset(), Some(Offset(10)));
+    assert!(state.has_ongoing_transaction(ProducerId(PID), ProducerEpoch(0)));
+    assert!(!state.has_ongoing_transaction(ProducerId(PID), ProducerEpoch(1)));
+    let completed = state.append(&marker(0, false, 1), Offset(13)).unwrap();
     assert_eq!((completed.first_offset, completed.last_offset, completed.aborted), (Offset(10), Offset(13), true));
     assert_eq!(completed.last_stable_offset, Offset(12), "the other transaction should still be open");
-    assert_eq!(log.first_undecided_offset(), Some(Offset(12)));
-    assert_eq!(log.first_unstable_offset(), Some(Offset(10)), "an unreplicated marker should not advance the LSO");
-    log.on_high_watermark(Offset(13));
-    assert_eq!(log.first_unstable_offset(), Some(Offset(10)));
-    log.on_high_watermark(Offset(14));
-    assert_eq!(log.first_unstable_offset(), Some(Offset(12)));
-    let completed = log.append(&of(7, marker(0, true, 1)), Offset(14)).unwrap();
+    assert_eq!(state.first_undecided_offset(), Some(Offset(12)));
+    assert_eq!(state.first_unstable_offset(), Some(Offset(10)), "an unreplicated marker should not advance the LSO");
+    state.on_high_watermark(Offset(13));
+    assert_eq!(state.first_unstable_offset(), Some(Offset(10)));
+    state.on_high_watermark(Offset(14));
+    assert_eq!(state.first_unstable_offset(), Some(Offset(12)));
+    let completed = state.append(&of(7, marker(0, true, 1)), Offset(14)).unwrap();
     assert_eq!((completed.aborted, completed.last_stable_offset), (false, Offset(15)));
-    assert_eq!(log.append(&marker(0, true, 1), Offset(15)), None, "a stray marker should complete no transaction");
-    log.on_log_start(Offset(20));
-    assert_eq!((log.first_unstable_offset(), log.end_offset()), (None, Offset(20)));
+    assert_eq!(state.append(&marker(0, true, 1), Offset(15)), None, "a stray marker should complete no transaction");
+    state.on_log_start(Offset(20));
+    assert_eq!((state.first_unstable_offset(), state.end_offset()), (None, Offset(20)));
 }
 
 #[test]
-fn non_transactional_batches_in_a_transaction_and_stale_markers_are_rejected() {
-    let mut log = Producers::default();
-    log.append(&in_transaction(1, 0, 1), Offset(0));
-    let code = |log: &Producers, batch: &BatchInfo, origin| {
-        log.check(batch, origin, TransactionCheck::EpochOnly).map_err(|error| error.code())
+fn stale_markers_and_non_transactional_batches_in_a_transaction_are_rejected() {
+    let mut state = Producers::default();
+    state.append(&in_transaction(1, 0, 1), Offset(0));
+    let code = |state: &Producers, batch: &BatchInfo, origin| {
+        state.check(batch, origin, TransactionCheck::EpochOnly).map_err(|error| error.code())
     };
-    assert_eq!(code(&log, &batch(1, 1, 1), AppendOrigin::Client), Err(ErrorCode::InvalidTxnState));
-    assert_eq!(code(&log, &marker(0, true, 5), AppendOrigin::Coordinator), Err(ErrorCode::InvalidProducerEpoch));
-    log.append(&marker(2, true, 5), Offset(1));
+    assert_eq!(code(&state, &batch(1, 1, 1), AppendOrigin::Client), Err(ErrorCode::InvalidTxnState));
+    assert_eq!(code(&state, &marker(0, true, 5), AppendOrigin::Coordinator), Err(ErrorCode::InvalidProducerEpoch));
+    state.append(&marker(2, true, 5), Offset(1));
     assert_eq!(
-        code(&log, &marker(2, true, 4), AppendOrigin::Coordinator),
+        code(&state, &marker(2, true, 4), AppendOrigin::Coordinator),
         Err(ErrorCode::TransactionCoordinatorFenced)
     );
-    assert_eq!(send(&mut log, &in_transaction(1, 1, 1)), FENCED, "the marker should fence the older epoch");
-    assert_eq!(send(&mut log, &in_transaction(2, 1, 1)), OUT_OF_ORDER);
-    assert_eq!(send(&mut log, &in_transaction(2, 0, 1)), Ok(2));
+    assert_eq!(send(&mut state, &in_transaction(1, 1, 1)), FENCED, "the marker should fence the older epoch");
+    assert_eq!(send(&mut state, &in_transaction(2, 1, 1)), OUT_OF_ORDER);
+    assert_eq!(send(&mut state, &in_transaction(2, 0, 1)), Ok(2));
 }
 
 #[test]
 fn idle_producers_expire_unless_they_have_an_open_transaction() {
-    let mut log = Producers::default();
-    log.append(&batch(0, 0, 1), Offset(0));
-    log.append(&of(7, in_transaction(0, 0, 1)), Offset(1));
-    assert_eq!(log.expire(Timestamp(149), 100), 0);
-    assert_eq!((log.expire(Timestamp(150), 100), log.len()), (1, 1));
-    assert_eq!(send(&mut log, &batch(0, 77, 1)), Ok(2), "any sequence number should be accepted after expiry");
-    assert!(!log.has_late_transaction(Timestamp(50 + 300_100), 100));
-    assert!(log.has_late_transaction(Timestamp(50 + 300_101), 100));
+    let mut state = Producers::default();
+    state.append(&batch(0, 0, 1), Offset(0));
+    state.append(&of(7, in_transaction(0, 0, 1)), Offset(1));
+    assert_eq!(state.expire(Timestamp(149), 100), 0);
+    assert_eq!((state.expire(Timestamp(150), 100), state.len()), (1, 1));
+    assert_eq!(send(&mut state, &batch(0, 77, 1)), Ok(2), "any sequence number should be accepted after expiry");
+    assert!(!state.has_late_transaction(Timestamp(50 + 300_100), 100));
+    assert!(state.has_late_transaction(Timestamp(50 + 300_101), 100));
 }
 
 #[test]
 fn active_producers_have_the_fields_of_describe_producers() {
-    let mut log = Producers::default();
-    log.append(&in_transaction(1, 5, 3), Offset(9));
-    log.append(&of(7, marker(2, true, 4)), Offset(12));
+    let mut state = Producers::default();
+    state.append(&in_transaction(1, 5, 3), Offset(9));
+    state.append(&of(7, marker(2, true, 4)), Offset(12));
     let first = ActiveProducer {
         producer_id: ProducerId(7),
         producer_epoch: ProducerEpoch(2),
@@ -213,7 +214,7 @@ fn active_producers_have_the_fields_of_describe_producers() {
         transaction_start: Offset(9),
         last_data_offset: Offset(11),
     };
-    assert_eq!(log.active().collect::<Vec<_>>(), [first, second]);
+    assert_eq!(state.active().collect::<Vec<_>>(), [first, second]);
 }
 
 /// A snapshot written by Kafka 4.3.1 (`ProducerStateManager.writeSnapshot`).
@@ -234,16 +235,16 @@ fn at(ms: i64, batch: BatchInfo) -> BatchInfo {
 
 #[test]
 fn snapshots_have_kafkas_format() {
-    let mut log = Producers::default();
-    log.append(&at(0, in_transaction(3, 17, 3)), Offset(100));
-    log.append(&of(7, at(5, batch(0, i32::MAX - 1, 4))), Offset(103));
+    let mut state = Producers::default();
+    state.append(&at(0, in_transaction(3, 17, 3)), Offset(100));
+    state.append(&of(7, at(5, batch(0, i32::MAX - 1, 4))), Offset(103));
     let abort = EndTransactionMarker { commit: false, coordinator_epoch: 5, timestamp: Timestamp(1_700_000_000_006) };
-    log.append(&of(9, BatchInfo { marker: Some(abort), ..marker(1, false, 5) }), Offset(107));
-    assert_eq!(hex(&log.to_snapshot()), KAFKA_SNAPSHOT);
+    state.append(&of(9, BatchInfo { marker: Some(abort), ..marker(1, false, 5) }), Offset(107));
+    assert_eq!(hex(&state.to_snapshot()), KAFKA_SNAPSHOT);
     let read = |now: i64| {
         Producers::from_snapshot(&from_hex(KAFKA_SNAPSHOT), Offset(108), Timestamp(1_700_000_000_000 + now), 86_400_000)
     };
-    assert_eq!(read(0).as_ref(), Ok(&log));
+    assert_eq!(read(0).as_ref(), Ok(&state));
     let days_later = read(99 * 86_400_000_i64).unwrap();
     assert_eq!(
         (days_later.len(), days_later.first_unstable_offset()),
@@ -257,15 +258,15 @@ fn corrupt_snapshots_are_rejected() {
     let good = from_hex(KAFKA_SNAPSHOT);
     let read = |bytes: &[u8]| Producers::from_snapshot(bytes, Offset(0), Timestamp(0), 1);
     assert_eq!(read(b"\0\x02"), Err(SnapshotError::Version(2)));
-    for length in 0..good.len() {
-        assert!(read(&good[..length]).is_err());
+    for position in 0..good.len() {
+        assert!(read(&good[..position]).is_err());
         let mut flipped = good.clone();
-        flipped[length] ^= 1;
-        assert!(read(&flipped).is_err(), "a flipped bit in byte {length} should be detected");
+        flipped[position] ^= 1;
+        assert!(read(&flipped).is_err(), "a flipped bit in byte {position} should be detected");
     }
     // Claim a huge number of producer entries, and recompute the checksum so that only the length check fails.
-    let mut counted = [&good[..6], &[0x7f, 0xff, 0xff, 0xff], &good[10..]].concat();
-    let crc = model::batch::crc32c(&counted[6..]);
-    counted[2..6].copy_from_slice(&crc.to_be_bytes());
-    assert_eq!(read(&counted), Err(SnapshotError::Length(counted.len())));
+    let mut huge_count = [&good[..6], &[0x7f, 0xff, 0xff, 0xff], &good[10..]].concat();
+    let crc = model::batch::crc32c(&huge_count[6..]);
+    huge_count[2..6].copy_from_slice(&crc.to_be_bytes());
+    assert_eq!(read(&huge_count), Err(SnapshotError::Length(huge_count.len())));
 }

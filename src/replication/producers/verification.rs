@@ -32,10 +32,10 @@ impl Verification {
     /// Checks the first sequence number of a batch; `last` is the producer's last appended sequence number, or -1.
     pub(super) fn check_sequence(&self, batch: &BatchInfo, last: Sequence) -> Result<(), ProducerError> {
         let (id, sequence) = (batch.producer_id, batch.base_sequence);
-        let has_predecessor = sequence > self.lowest_sequence;
-        // In transaction version 2 each transaction has a new epoch, so require the first sequence number to be 0.
-        let is_late_start = self.adds_partition && last == Sequence::NONE && sequence != Sequence(0);
-        if has_predecessor || is_late_start { Err(ProducerError::Sequence { id, sequence, last }) } else { Ok(()) }
+        let skips_ahead = sequence > self.lowest_sequence;
+        // In transaction version 2 each transaction has a new epoch, so its first batch must start at sequence 0.
+        let is_nonzero_start = self.adds_partition && last == Sequence::NONE && sequence != Sequence(0);
+        if skips_ahead || is_nonzero_start { Err(ProducerError::Sequence { id, sequence, last }) } else { Ok(()) }
     }
 
     pub(super) fn is_expired(&self, now: Timestamp, expiration_ms: i64) -> bool {

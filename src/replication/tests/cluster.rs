@@ -26,7 +26,7 @@ struct Image {
     leader_epoch: i32,
     partition_epoch: i32,
     isr: Vec<i32>,
-    brokers: BTreeMap<i32, (i64, bool)>,
+    brokers: BTreeMap<i32, (i64, bool)>, // Each broker's epoch, and whether it is unfenced.
 }
 
 impl BrokerView for Image {
@@ -131,7 +131,7 @@ pub struct Arrival {
     pub newest: bool,
     /// True to deliver a duplicate later.
     pub again: bool,
-    /// The number of processing steps to carry out at once. The rest run before the next fetch or response.
+    /// How many of the three processing steps to run immediately. The rest run before the next fetch or response.
     pub steps: usize,
 }
 
@@ -208,10 +208,10 @@ impl Cluster {
     pub fn apply_metadata(&mut self, id: i32, versions: usize) {
         let from = self.brokers[&id].image.partition_epoch;
         let fresh = matches!(self.brokers[&id].role, Role::Nothing);
-        let news: Vec<Image> = self.history.iter().filter(|it| fresh || it.partition_epoch > from).cloned().collect();
+        let newer: Vec<Image> = self.history.iter().filter(|it| fresh || it.partition_epoch > from).cloned().collect();
         // A broker that has just started applies the newest metadata only.
-        let news = if fresh { &news[news.len() - 1..] } else { &news[..news.len().min(versions)] };
-        for image in news {
+        let newer = if fresh { &newer[newer.len() - 1..] } else { &newer[..newer.len().min(versions)] };
+        for image in newer {
             self.apply(id, image.clone());
         }
     }
@@ -327,7 +327,7 @@ impl Cluster {
     /// Delivers a fetch response to a follower, which first finishes processing the previous one.
     pub fn receive(&mut self, id: i32, Arrival { newest, again, steps }: Arrival) {
         (0..2).for_each(|_| self.continue_response(id));
-        let later = Backoff { now: Timestamp(self.now), max_ms: 10 };
+        let backoff = Backoff { now: Timestamp(self.now), max_ms: 10 };
         let Some(broker) = self.brokers.get_mut(&id).filter(|broker| broker.up) else { return };
         let next = if newest { broker.responses.pop_back() } else { broker.responses.pop_front() };
         let (Some((request, response)), Role::Follower(fetcher)) = (next, &mut broker.role) else { return };
@@ -350,7 +350,7 @@ impl Cluster {
             Response::Failed(error) => PartitionResponse::Failed(*error),
         };
         let step =
-            fetcher.update(key(), request.leader_epoch, Offset(0), |it| it.on_response(data, disk, later)).unwrap();
+            fetcher.update(key(), request.leader_epoch, Offset(0), |it| it.on_response(data, disk, backoff)).unwrap();
         broker.pending = Some(PendingStep::Responded { request, step, response });
         (1..steps).for_each(|_| self.continue_response(id));
     }
@@ -457,7 +457,7 @@ impl Cluster {
         }
     }
 
-    /// Restarts a broker, or registers it again after it was fenced.
+    /// Restarts a crashed or fenced broker with a new broker epoch. Does nothing if it is running and unfenced.
     pub fn restart(&mut self, id: i32) {
         if self.brokers[&id].up && self.image.active(NodeId(id)).is_some() {
             return;
@@ -477,12 +477,12 @@ impl Cluster {
         self.apply_metadata(id, usize::MAX);
     }
 
-    /// Elects the next live replica of the ISR.
+    /// Elects the next unfenced replica of the ISR.
     pub fn elect(&mut self) {
         let before = self.image.leader;
-        let alive: BTreeSet<i32> =
+        let unfenced: BTreeSet<i32> =
             self.image.isr.iter().copied().filter(|id| self.image.active(NodeId(*id)).is_some()).collect();
-        let next = alive.iter().copied().find(|id| *id > before).or(alive.first().copied());
+        let next = unfenced.iter().copied().find(|id| *id > before).or(unfenced.first().copied());
         self.image.leader = next.unwrap_or(-1);
         self.image.leader_epoch += 1;
         self.publish();

@@ -34,22 +34,22 @@ fn throttle(bound: i64) -> Throttle {
 fn the_average_rate_is_within_the_quota() {
     for bound in [10 * KIB, 1_000 * KIB, 100_000 * KIB] {
         for (chunk, step_ms) in [(bound / 100, 1), (bound / 10, 10), (bound / 3, 100), (bound, 50), (2 * bound, 500)] {
-            let seconds = send(&mut throttle(bound), chunk, step_ms, 5_000, 60);
+            let bytes_per_second = send(&mut throttle(bound), chunk, step_ms, 5_000, 60);
             // Allow for an initial burst: a whole second's quota is available at once, and chunks can overshoot it.
-            assert!(seconds[0] <= bound + 2 * chunk, "{bound} {chunk} {seconds:?}");
-            for window in seconds.windows(11) {
+            assert!(bytes_per_second[0] <= bound + 2 * chunk, "{bound} {chunk} {bytes_per_second:?}");
+            for window in bytes_per_second.windows(11) {
                 let rate = window.iter().sum::<i64>() as f64 / 11.0;
-                let off = (rate - bound as f64).abs() / bound as f64;
-                assert!(off < 0.2 + 2.0 * chunk as f64 / (11.0 * bound as f64), "{bound} {chunk} {step_ms}: {off}");
+                let error = (rate - bound as f64).abs() / bound as f64;
+                assert!(error < 0.2 + 2.0 * chunk as f64 / (11.0 * bound as f64), "{bound} {chunk} {step_ms}: {error}");
             }
-            let rate = seconds.iter().sum::<i64>() as f64 / 60.0;
+            let rate = bytes_per_second.iter().sum::<i64>() as f64 / 60.0;
             assert!((rate - bound as f64).abs() / (bound as f64) < 0.2, "{bound} {chunk} {step_ms}: {rate}");
         }
     }
 }
 
 #[test]
-fn the_rate_is_within_the_quota_again_at_the_returned_time() {
+fn free_at_is_the_time_when_the_rate_is_within_the_quota_again() {
     let mut throttle = throttle(1_000);
     throttle.record(1_000, Timestamp(0));
     assert_eq!(throttle.free_at(Timestamp(0)), None, "one second's quota should be available at once");
@@ -72,7 +72,11 @@ fn expired_samples_do_not_count() {
     assert_eq!(throttle.free_at(Timestamp(5_000)), Some(Timestamp(11_000)));
     assert!(!throttle.is_exceeded(Timestamp(11_000)));
     throttle.set_bound(0);
-    assert_eq!(throttle.free_at(Timestamp(11_000)), Some(Timestamp(16_000)), "all samples should expire first");
+    assert_eq!(
+        throttle.free_at(Timestamp(11_000)),
+        Some(Timestamp(16_000)),
+        "a quota of 0 should be exceeded until all samples expire"
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Validation of headers and checksums, in Kafka's order: header first, then checksum, then records.
+//! Validates record batches in Kafka's order: header first, then checksum, then records.
 
 use bytes::Bytes;
 use model::batch::{Batch, BatchError, Batches, Compression};
@@ -53,11 +53,11 @@ fn validate_header(batch: &Batch<'_>, rules: &Rules) -> Result<(), ValidationErr
 }
 
 pub(super) fn validate_size(len: usize, rules: &Rules) -> Result<(), ValidationError> {
-    let most = rules.max_message_bytes;
-    if len <= most {
+    let max_bytes = rules.max_message_bytes;
+    if len <= max_bytes {
         return Ok(());
     }
-    let message = format!("the record batch has {len} bytes, which exceeds max.message.bytes of {most}");
+    let message = format!("the record batch has {len} bytes, which exceeds max.message.bytes of {max_bytes}");
     Err(ValidationError::new(ErrorCode::MessageTooLarge, message))
 }
 
@@ -82,28 +82,28 @@ fn validate_client_header(batch: &Batch<'_>) -> Result<(), ValidationError> {
 
 /// Checks only framing, checksums and offset order, for batches that a leader has already validated.
 fn validate_copied(bytes: &Bytes, origin: AppendOrigin) -> Result<Validated, ValidationError> {
-    let (mut batches, mut at, mut offsets) = (Vec::new(), 0, 0);
+    let (mut batches, mut position, mut offsets) = (Vec::new(), 0, 0);
     let mut max_timestamp = Timestamp::NONE;
-    let mut last = None;
+    let mut last_offset = None;
     for batch in Batches::new(bytes) {
         let batch = match batch {
             Err(BatchError::Truncated) => break,
             batch => batch.map_err(error_of)?,
         };
         batch.check_crc().map_err(error_of)?;
-        if last >= Some(batch.last_offset()) {
-            let message = format!("the batch at byte {at} has offsets out of order");
+        if last_offset >= Some(batch.last_offset()) {
+            let message = format!("the batch at byte {position} has offsets out of order");
             return Err(ValidationError::new(ErrorCode::UnknownServerError, message));
         }
-        last = Some(batch.last_offset());
-        let info = BatchInfo::of(&batch, at).map_err(error_of)?;
+        last_offset = Some(batch.last_offset());
+        let info = BatchInfo::of(&batch, position).map_err(error_of)?;
         max_timestamp = max_timestamp.max(info.max_timestamp);
         offsets += info.offsets();
-        at += batch.len();
+        position += batch.len();
         batches.push(info);
     }
     Ok(Validated {
-        bytes: bytes.slice(..at),
+        bytes: bytes.slice(..position),
         batches,
         offsets,
         max_timestamp,

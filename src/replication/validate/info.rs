@@ -16,7 +16,7 @@ pub struct BatchInfo {
     pub leader_epoch: LeaderEpoch,
     /// The number of records.
     pub records: i32,
-    /// The offset of the last record, relative to the base offset. The batch has `last_offset_delta + 1` offsets.
+    /// The offset of the last record, relative to the base offset. The batch spans `last_offset_delta + 1` offsets.
     pub last_offset_delta: i32,
     /// The base timestamp.
     pub base_timestamp: Timestamp,

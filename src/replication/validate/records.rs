@@ -69,7 +69,7 @@ pub(super) fn validate(
 struct RecordValidator<'a> {
     rules: &'a Rules,
     now: Timestamp,
-    /// The size limit of a record's key and value.
+    /// The limit on the combined size of a record's key and value.
     max_record_bytes: usize,
     source_type: TimestampType,
     base_timestamp: i64,

@@ -29,7 +29,7 @@ fn compressed(compression: Compression) -> Vec<u8> {
     built(BatchSettings { compression, ..BatchSettings::default() }, Some(b"k"))
 }
 
-/// Returns the batch with some bytes of its header changed, and a valid checksum.
+/// Returns the batch with `field` written at position `at`, and a valid checksum.
 fn with(mut bytes: Vec<u8>, at: usize, field: &[u8]) -> Vec<u8> {
     bytes[at..at + field.len()].copy_from_slice(field);
     let crc = crc32c(&bytes[21..]);
@@ -94,9 +94,9 @@ fn size_limits_and_codecs_are_checked() {
     assert_eq!(code(&good(), &exactly), ErrorCode::None);
     let less = Rules { max_message_bytes: good().len() - 1, ..rules.clone() };
     assert_eq!(code(&good(), &less), ErrorCode::MessageTooLarge);
-    let before_7 = Rules { zstd_allowed: false, ..rules.clone() };
-    assert_eq!(code(&compressed(Compression::Zstd), &before_7), ErrorCode::UnsupportedCompressionType);
-    assert_eq!(code(&compressed(Compression::Gzip), &before_7), ErrorCode::None);
+    let before_produce_v7 = Rules { zstd_allowed: false, ..rules.clone() };
+    assert_eq!(code(&compressed(Compression::Zstd), &before_produce_v7), ErrorCode::UnsupportedCompressionType);
+    assert_eq!(code(&compressed(Compression::Gzip), &before_produce_v7), ErrorCode::None);
     let small = Rules { max_decompressed_bytes: 20, ..rules.clone() };
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
         assert_eq!(code(&compressed(codec), &rules), ErrorCode::None, "{codec:?}");
@@ -132,8 +132,8 @@ fn invalid_records_are_reported_one_by_one() {
     );
     assert_eq!(code(&good(), &compacted), ErrorCode::None);
 
-    let early = Rules { after_max_ms: 4, ..Rules::default() };
-    let from_the_future = error(good(), &early);
+    let max_4_ms_ahead = Rules { after_max_ms: 4, ..Rules::default() };
+    let from_the_future = error(good(), &max_4_ms_ahead);
     assert_eq!((from_the_future.code, indexes(&from_the_future)), (ErrorCode::InvalidTimestamp, vec![1]));
     assert_eq!(code(&good(), &Rules { after_max_ms: 5, ..Rules::default() }), ErrorCode::None);
     let late = |before_max_ms| {
@@ -142,10 +142,10 @@ fn invalid_records_are_reported_one_by_one() {
     };
     assert_eq!((late(9).unwrap_err(), late(10).is_ok()), (vec![0, 2], true));
 
-    let both = error(built(BatchSettings::default(), None), &Rules { compacted: true, ..early });
+    let both = error(built(BatchSettings::default(), None), &Rules { compacted: true, ..max_4_ms_ahead });
     assert_eq!((both.code, indexes(&both)), (ErrorCode::InvalidTimestamp, vec![0, 1]));
-    let whole = error(vec![], &compacted);
-    assert_eq!((whole.client_message(), whole.record_errors.len()), (None, 0));
+    let batch_error = error(vec![], &compacted);
+    assert_eq!((batch_error.client_message(), batch_error.record_errors.len()), (None, 0));
 }
 
 #[test]
@@ -159,8 +159,8 @@ fn timestamp_limits_do_not_apply_to_a_record_without_a_timestamp() {
 #[test]
 fn log_append_time_from_a_client_is_rejected_unless_the_topic_has_create_time() {
     let bytes = built(BatchSettings { append_time: Some(NOW), ..BatchSettings::default() }, Some(b"k"));
-    let log = Rules { timestamp_type: TimestampType::LogAppendTime, ..Rules::default() };
-    assert_eq!(code(&bytes, &log), ErrorCode::InvalidTimestamp);
+    let log_append_time = Rules { timestamp_type: TimestampType::LogAppendTime, ..Rules::default() };
+    assert_eq!(code(&bytes, &log_append_time), ErrorCode::InvalidTimestamp);
     // With CreateTime, Kafka accepts the batch and clears the flag.
     let validated = validate(&bytes.into(), &Rules::default(), NOW).unwrap();
     assert_eq!(validated.batches[0].timestamp_type, TimestampType::CreateTime);
@@ -276,10 +276,10 @@ fn replicated_batches_keep_their_offsets() {
 fn batches_that_cannot_be_rebuilt_are_rejected_only_if_the_codec_changes() {
     let gzip = TargetCompression::Codec { codec: Compression::Gzip, level: None };
     let rebuilding = Rules { compression: gzip, ..Rules::default() };
-    let negative = with(good(), 27, &(-9i64).to_be_bytes());
-    let in_no_transaction = with(good(), 22, &[0x10]);
-    let no_producer = with(good(), 43, &(-2i64).to_be_bytes());
-    for bytes in [negative, in_no_transaction, no_producer] {
+    let negative_timestamp = with(good(), 27, &(-9i64).to_be_bytes());
+    let transactional_without_producer = with(good(), 22, &[0x10]);
+    let invalid_producer_id = with(good(), 43, &(-2i64).to_be_bytes());
+    for bytes in [negative_timestamp, transactional_without_producer, invalid_producer_id] {
         assert_eq!(code(&bytes, &Rules::default()), ErrorCode::None);
         assert_eq!(code(&bytes, &rebuilding), ErrorCode::UnknownServerError);
     }

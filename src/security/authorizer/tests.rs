@@ -30,7 +30,7 @@ fn client(user: &str) -> Client {
 }
 
 #[test]
-fn a_deny_acl_overrides_allow_acls() {
+fn access_is_decided_by_super_users_then_deny_acls_then_allow_acls_then_the_default() {
     let image = image(&[
         (Literal, "orders", "User:alice", "*", Allow),
         (Prefixed, "or", "User:*", "10.0.0.1", Allow),
@@ -50,12 +50,12 @@ fn a_deny_acl_overrides_allow_acls() {
     assert!(may("bob", Write, "ora"));
     assert!(!may("carol", Write, "orders"));
     assert!(!may("dave", Write, "ore"));
-    assert!(may("dave", Write, "öl") && !may("dave", Write, "ö"), "the `*` ACL should disable the default allow");
+    assert!(may("dave", Write, "öl") && !may("dave", Write, "ö"), "the ACL on topic `*` should disable the default");
     assert!(may("alice", Describe, "orders"), "Write should imply Describe");
     assert!(!may("alice", Read, "orders"));
     assert!(may("root", Delete, "orders") && may("CN=admin,O=x", Delete, "orders"));
-    let group = authorizer.authorize(&image.acls, &client("bob"), Read, (Group, "orders"));
-    assert_eq!(group, Rule::Default { is_allowed: true }, "the default should apply: no ACL covers groups");
+    let rule = authorizer.authorize(&image.acls, &client("bob"), Read, (Group, "orders"));
+    assert_eq!(rule, Rule::Default { is_allowed: true }, "the default should apply: no ACL covers groups");
 }
 
 #[test]

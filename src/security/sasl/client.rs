@@ -8,7 +8,7 @@ use super::scram::escape;
 use super::{Mechanism, SaslError};
 use crate::scram::{MAX_ITERATIONS, MIN_ITERATIONS, ScramMechanism};
 
-/// One authentication: send [`Self::first_token`], and [`Self::respond`] to each token from the server.
+/// The state of one SASL exchange. Send [`Self::first_token`], then [`Self::respond`] to each token from the server.
 pub struct SaslClient {
     mechanism: Mechanism,
     user: String,
@@ -19,8 +19,8 @@ pub struct SaslClient {
 }
 
 impl SaslClient {
-    /// Starts an authentication. `nonce` must be random and unique. For OAUTHBEARER, `password` is the token. The
-    /// GSSAPI client is in the `kerberos` crate.
+    /// Starts an authentication. `nonce` must be random and unique. For OAUTHBEARER, `password` is the bearer token.
+    /// The GSSAPI client is in the `kerberos` crate.
     pub fn new(mechanism: Mechanism, user: String, password: String, nonce: String) -> Self {
         Self { mechanism, user, password, nonce, expected: None }
     }
@@ -68,15 +68,15 @@ impl SaslClient {
         if !(MIN_ITERATIONS..=MAX_ITERATIONS).contains(&iterations) {
             return None;
         }
-        let password = mechanism.salted_password(&self.password, &salt, iterations);
-        let credential = mechanism.credential(salt.into(), &password, iterations);
+        let salted_password = mechanism.salted_password(&self.password, &salt, iterations);
+        let credential = mechanism.credential(salt.into(), &salted_password, iterations);
         let without_proof = format!("c=biws,r={nonce}");
-        let messages = format!("{},{challenge},{without_proof}", self.first_message());
-        let signature = mechanism.hmac(&credential.stored_key, messages.as_bytes());
-        let key = mechanism.client_key(&password);
-        let proof: Vec<u8> = key.iter().zip(signature).map(|(one, other)| one ^ other).collect();
-        let signature = mechanism.hmac(&credential.server_key, messages.as_bytes());
-        self.expected = Some(format!("v={}", BASE64.encode(signature)).into_bytes());
+        let auth_message = format!("{},{challenge},{without_proof}", self.first_message());
+        let client_signature = mechanism.hmac(&credential.stored_key, auth_message.as_bytes());
+        let client_key = mechanism.client_key(&salted_password);
+        let proof: Vec<u8> = client_key.iter().zip(client_signature).map(|(one, other)| one ^ other).collect();
+        let server_signature = mechanism.hmac(&credential.server_key, auth_message.as_bytes());
+        self.expected = Some(format!("v={}", BASE64.encode(server_signature)).into_bytes());
         Some(format!("{without_proof},p={}", BASE64.encode(proof)).into_bytes())
     }
 }

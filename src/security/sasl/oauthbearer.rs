@@ -42,7 +42,7 @@ pub fn bearer_token_in(message: &[u8]) -> Option<&str> {
     ClientMessage::parse(message).map(|message| message.token)
 }
 
-/// The message of a client (`OAuthBearerClientInitialResponse`).
+/// A client's initial response (`OAuthBearerClientInitialResponse`).
 struct ClientMessage<'a> {
     authorization_id: &'a str,
     token: &'a str,
@@ -72,9 +72,9 @@ impl<'a> ClientMessage<'a> {
         }
         let (scheme, token) = authorization?.split_once(' ')?;
         let token = token.trim_start_matches(' ');
-        let characters = token.trim_end_matches('=');
-        let is_token = |c: char| c.is_ascii_alphanumeric() || "-_~+/.".contains(c);
-        let is_valid = !characters.is_empty() && characters.chars().all(is_token);
+        let unpadded = token.trim_end_matches('=');
+        let is_token_char = |c: char| c.is_ascii_alphanumeric() || "-_~+/.".contains(c);
+        let is_valid = !unpadded.is_empty() && unpadded.chars().all(is_token_char);
         (is_valid && scheme.eq_ignore_ascii_case("bearer")).then_some(Self { authorization_id, token })
     }
 }

@@ -23,7 +23,7 @@ pub struct ScramServer {
 struct Challenge {
     user: AuthenticatedUser,
     credential: ScramCredential,
-    /// The client's and the server's first messages, with a comma in between.
+    /// The start of the RFC's `AuthMessage`: `client-first-message-bare,server-first-message`.
     messages: String,
 }
 
@@ -66,7 +66,7 @@ impl ScramServer {
         Ok(Evaluation::Challenge(response.into_bytes()))
     }
 
-    /// Verifies the client's proof. Returns `None` if it is wrong.
+    /// Verifies the client-final message. Returns `None` if it is malformed, or if its nonce or proof is wrong.
     fn last(&self, message: &str, challenge: &Challenge) -> Option<Evaluation> {
         let (without_proof, proof) = message.rsplit_once(",p=")?;
         let nonce = without_proof.split(',').nth(1)?.strip_prefix("r=")?;
@@ -74,17 +74,17 @@ impl ScramServer {
             return None;
         }
         let proof = BASE64.decode(proof).ok()?;
-        let messages = format!("{},{without_proof}", challenge.messages);
-        let signature = self.mechanism.hmac(&challenge.credential.stored_key, messages.as_bytes());
-        if proof.len() != signature.len() {
+        let auth_message = format!("{},{without_proof}", challenge.messages);
+        let client_signature = self.mechanism.hmac(&challenge.credential.stored_key, auth_message.as_bytes());
+        if proof.len() != client_signature.len() {
             return None;
         }
-        let client_key: Vec<u8> = proof.iter().zip(&signature).map(|(one, other)| one ^ other).collect();
+        let client_key: Vec<u8> = proof.iter().zip(&client_signature).map(|(one, other)| one ^ other).collect();
         if !bool::from(self.mechanism.hash(&client_key).ct_eq(&challenge.credential.stored_key)) {
             return None;
         }
-        let signature = self.mechanism.hmac(&challenge.credential.server_key, messages.as_bytes());
-        let token = format!("v={}", BASE64.encode(signature)).into_bytes();
+        let server_signature = self.mechanism.hmac(&challenge.credential.server_key, auth_message.as_bytes());
+        let token = format!("v={}", BASE64.encode(server_signature)).into_bytes();
         Some(Evaluation::Complete { token, user: challenge.user.clone() })
     }
 }

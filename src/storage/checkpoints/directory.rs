@@ -1,8 +1,8 @@
 //! The checkpoints of one log directory, with an in-memory copy of what is on disk.
 //!
-//! Checkpoints identify a log only by topic name and partition, and are rarely written. An entry therefore goes stale
-//! when its log is truncated, or its topic is deleted and recreated. In these cases the checkpoint is rewritten before
-//! the log's files change, so that a restart never uses a stale offset. A log whose offsets must be lowered registers a
+//! Checkpoints are rarely written, so an entry goes stale when its log is truncated. Entries have no topic id, so they
+//! also go stale when a topic is deleted and recreated. In both cases the checkpoint is rewritten before the log's
+//! files change, so that a restart never uses a stale offset. A log whose offsets must be lowered registers a
 //! [`Limit`], and one write applies the pending limits of all logs.
 
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ pub struct DirCheckpoints {
 pub struct Limit {
     /// The upper bound for the recovery point.
     pub recovery_point: Offset,
-    /// The upper bound for the other three checkpoints, normally the log end offset.
+    /// The upper bound for the log start offset, high watermark and cleaner offset; normally the log end offset.
     pub end: Offset,
 }
 
@@ -66,14 +66,14 @@ impl DirCheckpoints {
     pub fn set_recovery_point(&self, at: &TopicPartition, offset: impl FnOnce() -> Offset) -> io::Result<()> {
         let mut on_disk = self.on_disk.lock();
         let offset = offset();
-        let known = on_disk.entry(RECOVERY_POINT).or_default();
-        if known.get(at) == Some(&offset) {
+        let stored = on_disk.entry(RECOVERY_POINT).or_default();
+        if stored.get(at) == Some(&offset) {
             return Ok(());
         }
-        let mut offsets = known.clone();
+        let mut offsets = stored.clone();
         offsets.insert(at.clone(), offset);
         super::replace(&self.dir, RECOVERY_POINT, &offsets)?;
-        *known = offsets;
+        *stored = offsets;
         Ok(())
     }
 
@@ -85,12 +85,12 @@ impl DirCheckpoints {
         on_disk.iter().filter(|(_, offsets)| offsets.contains_key(at)).map(|(name, _)| *name).collect()
     }
 
-    /// Lowers the limit of a log. Call [`DirCheckpoints::apply_limits`] to update the files.
+    /// Registers a limit for a log, or lowers its pending one. [`DirCheckpoints::apply_limits`] updates the files.
     pub fn limit(&self, at: &TopicPartition, limit: Limit) {
         let mut limits = self.limits.lock();
-        let known = limits.entry(at.clone()).or_insert(limit);
-        known.recovery_point = known.recovery_point.min(limit.recovery_point);
-        known.end = known.end.min(limit.end);
+        let pending = limits.entry(at.clone()).or_insert(limit);
+        pending.recovery_point = pending.recovery_point.min(limit.recovery_point);
+        pending.end = pending.end.min(limit.end);
     }
 
     /// Applies all pending limits at once, rewriting each file that has an offset above its log's limit.
@@ -99,19 +99,19 @@ impl DirCheckpoints {
         // Keep `limits` locked until all files are written: other logs may rely on this call to persist their limits.
         let mut limits = self.limits.lock();
         for name in ALL {
-            let Some(known) = on_disk.get_mut(name) else { continue };
-            // Lower the offsets in a copy, and update `known` only after the write, so that the next call retries a
+            let Some(stored) = on_disk.get_mut(name) else { continue };
+            // Lower the offsets in a copy, and update `stored` only after the write, so that the next call retries a
             // failed write.
             let mut lowered = None;
             for (at, limit) in &*limits {
                 let max_offset = if name == RECOVERY_POINT { limit.recovery_point } else { limit.end };
-                if known.get(at).is_some_and(|offset| *offset > max_offset) {
-                    lowered.get_or_insert_with(|| known.clone()).insert(at.clone(), max_offset);
+                if stored.get(at).is_some_and(|offset| *offset > max_offset) {
+                    lowered.get_or_insert_with(|| stored.clone()).insert(at.clone(), max_offset);
                 }
             }
             if let Some(lowered) = lowered {
                 super::write(&self.dir, name, &lowered)?;
-                *known = lowered;
+                *stored = lowered;
             }
         }
         limits.clear();

@@ -50,8 +50,8 @@ impl PlacedBatch {
 }
 
 impl Log {
-    /// Appends validated batches in `epoch`, at the log end offset. Blocks on the disk if the page cache is full or
-    /// `flush.messages` is reached.
+    /// Appends validated batches at the log end offset, as the leader of `epoch`. Blocks on the disk if the page cache
+    /// is full or `flush.messages` is reached.
     ///
     /// # Errors
     /// [`AppendError::Producer`] if the producer's epoch or sequence is rejected, [`AppendError::TooLarge`] if the
@@ -115,7 +115,7 @@ impl Log {
     /// # Errors
     /// Nothing was appended, because the first batch is corrupt ([`AppendError::Batch`]), is below the log end offset
     /// ([`AppendError::OutOfOrder`]), or has a leader epoch above `epoch` ([`AppendError::LaterEpoch`]). Disk errors
-    /// are as for [`Log::append_as_leader`].
+    /// are reported as in [`Log::append_as_leader`].
     pub fn append_as_follower(
         &self,
         bytes: &[u8],
@@ -237,9 +237,9 @@ impl Log {
 /// Checks a batch fetched from the leader of `epoch`. `at` is the batch's byte position in the fetched records, and
 /// `end` is the lowest base offset that it may have.
 fn place_replicated(batch: &Batch<'_>, at: usize, end: Offset, epoch: LeaderEpoch) -> Result<PlacedBatch, AppendError> {
-    let (base, written_in) = (batch.base_offset(), batch.leader_epoch());
-    if written_in > epoch {
-        return Err(AppendError::LaterEpoch { epoch: written_in, current: epoch });
+    let (base, batch_epoch) = (batch.base_offset(), batch.leader_epoch());
+    if batch_epoch > epoch {
+        return Err(AppendError::LaterEpoch { epoch: batch_epoch, current: epoch });
     }
     batch.check_crc()?;
     // Range-check the base offset, which the checksum does not cover.

@@ -5,7 +5,7 @@
 //! returns [`CleanStep::Done`] or an error. A compaction has two stages:
 //!
 //! 1. `Map` reads the dirty segments, and stores the last offset of each key in the offset map.
-//! 2. `Copy` rewrites all segments up to the end of the offset map without the superseded records, merges small
+//! 2. `Copy` rewrites all segments up to the last mapped offset, drops the superseded records, merges small
 //!    segments, and swaps the new segments in.
 //!
 //! Truncating, deleting or closing the log aborts the compaction, as does dropping the [`Cleaning`]. No data is lost.
@@ -221,8 +221,8 @@ impl Log {
         self.uncleanable.store(true, Ordering::Release);
     }
 
-    /// Starts compacting `range`, the result of [`Log::cleanable`]; `None` if a compaction is running, paused or
-    /// switched off, or the log was truncated meanwhile.
+    /// Starts compacting `range`, the result of [`Log::cleanable`]; `None` if another compaction is running,
+    /// compaction is paused or switched off, or the log was truncated meanwhile.
     pub fn begin_cleaning(
         self: &Arc<Self>,
         range: CleanableRange,
@@ -238,7 +238,7 @@ impl Log {
             self.cleaning.store(false, Ordering::Release);
             return None;
         }
-        let keys = u64::try_from(range.first_uncleanable.0 - range.first_dirty.0).unwrap_or(0);
+        let max_keys = u64::try_from(range.first_uncleanable.0 - range.first_dirty.0).unwrap_or(0);
         let dirty: Vec<_> = self.segments_within(range.first_dirty, range.first_uncleanable);
         let ends = dirty.iter().skip(1).map(|next| next.base).chain([range.first_uncleanable]);
         let left = dirty.iter().cloned().zip(ends).collect();
@@ -250,7 +250,7 @@ impl Log {
             range,
             now,
             max_segment_bytes: output::MAX_POSITION,
-            map: OffsetMap::new(cleaner_config.map_bytes, cleaner_config.load_factor, keys, secret),
+            map: OffsetMap::new(cleaner_config.map_bytes, cleaner_config.load_factor, max_keys, secret),
             transactions: Transactions::default(),
             buffer: Vec::new(),
             stage: Stage::Map { left, reader: None },

@@ -17,7 +17,7 @@ pub struct LogConfig {
     pub flush_messages: i64,
     /// `flush.ms`: sync unsynced records at this interval.
     pub flush_ms: i64,
-    /// `retention.bytes`: delete the oldest segments without shrinking the log below this size; no limit if negative.
+    /// `retention.bytes`: delete the oldest segments as long as at least this many bytes remain; no limit if negative.
     pub retention_bytes: i64,
     /// `retention.ms`: delete segments whose newest record is older than this; no limit if negative.
     pub retention_ms: i64,

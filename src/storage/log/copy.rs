@@ -1,5 +1,5 @@
-//! Copies the current log to a future log in another log directory (KIP-113). `replication::alter_log_dirs` decides the
-//! next step.
+//! Copies the current log to a future log in another log directory (KIP-113). `replication::alter_log_dirs` decides
+//! each step of the copy.
 
 use std::sync::atomic::Ordering;
 
@@ -99,8 +99,8 @@ impl Log {
         if let Some(epoch) = alter_log_dirs::epoch_to_begin(current, self) {
             self.begin_epoch(epoch)?;
         }
-        // Flush everything before the current log is deleted: its records may be durable even beyond its recovery
-        // point, and the copy must be no less durable.
+        // Flush the whole future log before the current log is deleted. Any record of the current log may already be
+        // on disk, and the copy must be no less durable.
         self.flush(self.end_offset())?;
         self.copy_cleaner_checkpoint(current);
         Ok(())
@@ -121,10 +121,10 @@ impl Log {
         };
         let read = read.and_then(|bytes| {
             let batches = Batches::new(&bytes).map_while(Result::ok);
-            let is_other = |batch: &Batch<'_>| {
+            let has_wrong_epoch = |batch: &Batch<'_>| {
                 self.epoch_at(batch.base_offset()).is_some_and(|epoch| epoch != batch.leader_epoch())
             };
-            match batches.into_iter().find(is_other) {
+            match batches.into_iter().find(has_wrong_epoch) {
                 Some(batch) => Err(StorageError::Corrupt(format!("wrong epoch of batch at {}", batch.base_offset()))),
                 None => Ok(bytes.clone()),
             }
@@ -134,13 +134,13 @@ impl Log {
     }
 
     fn append_copy(&self, bytes: &[u8], now: Timestamp) -> Result<CopyStep, CopyError> {
-        let any = LeaderEpoch(i32::MAX);
-        let appended = match self.append_as_follower(bytes, any, now) {
+        let any_epoch = LeaderEpoch(i32::MAX);
+        let appended = match self.append_as_follower(bytes, any_epoch, now) {
             // The first batch may begin below the log start offset. Restart the empty future log at that batch's base
             // offset, and append again.
             Err(AppendError::OutOfOrder { offset, end }) if self.start_offset() == end && offset < end => {
                 self.truncate_fully_and_start_at(offset, now).map_err(CopyError::Future)?;
-                self.append_as_follower(bytes, any, now)
+                self.append_as_follower(bytes, any_epoch, now)
             }
             appended => appended,
         };

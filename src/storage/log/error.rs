@@ -1,4 +1,4 @@
-//! Errors of a log, each with its Kafka error code.
+//! Errors of a log, and their Kafka error codes.
 //!
 //! Corruption is handled differently from a disk failure. An I/O error takes the log directory offline, with all its
 //! logs (`KafkaStorageException`). Corrupt bytes affect one log at most, and usually only the reads that reach them

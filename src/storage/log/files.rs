@@ -1,4 +1,4 @@
-//! File names of a log, its directory, and deleted files that are still on disk (`LogFileUtils`).
+//! A log's files: their names, their directory, and deleted files that are still on disk (`LogFileUtils`).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -31,8 +31,8 @@ pub(super) fn name(offset: Offset, suffix: &str) -> String {
 /// Returns the offset in a file name, and the suffix after the first dot.
 pub fn parse(name: &str) -> Option<(Offset, &str)> {
     let (number, suffix) = name.split_once('.')?;
-    let digits = number.len() >= 20 && number.bytes().all(|b| b.is_ascii_digit());
-    let offset = number.parse().ok().filter(|_| digits)?;
+    let is_offset = number.len() >= 20 && number.bytes().all(|b| b.is_ascii_digit());
+    let offset = number.parse().ok().filter(|_| is_offset)?;
     Some((Offset(offset), suffix))
 }
 
@@ -121,16 +121,16 @@ pub fn read_topic_id(dir: &Path) -> Result<Option<TopicId>, OpenError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.into()),
     };
-    let wrong = |what: &str| OpenError::Metadata(path.clone(), what.to_owned());
+    let invalid = |what: &str| OpenError::Metadata(path.clone(), what.to_owned());
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
     match value("version:") {
         Some("0") => {}
-        _ => return Err(wrong("the version is missing or unsupported; expected version 0")),
+        _ => return Err(invalid("the version is missing or unsupported; expected version 0")),
     }
     let id: TopicId = value("topic_id:")
-        .ok_or_else(|| wrong("there is no topic_id"))?
+        .ok_or_else(|| invalid("there is no topic_id"))?
         .parse()
-        .map_err(|_| wrong("the topic_id is not a valid UUID"))?;
+        .map_err(|_| invalid("the topic_id is not a valid UUID"))?;
     Ok((!id.is_zero()).then_some(id))
 }
 

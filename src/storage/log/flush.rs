@@ -18,8 +18,8 @@ use super::{CleanError, Log, StorageError, Writer, files};
 /// Unsynced changes outside of the segments.
 #[derive(Debug)]
 pub(super) struct Unsynced {
-    /// The partition's directory is new or renamed: its entry in the log directory and `partition.metadata` are
-    /// unsynced.
+    /// The partition's directory is new or renamed: `partition.metadata` is unsynced, and so is the partition's entry
+    /// in the log directory.
     pub(super) name: bool,
     /// Files were created, renamed or removed.
     pub(super) files: bool,
@@ -48,13 +48,13 @@ impl Log {
         }
         writer.last_flush = now;
         let end = self.end_offset();
-        let some = end > self.recovery_point();
+        let has_unflushed = end > self.recovery_point();
         self.flush_held(writer, end)?;
-        Ok(some)
+        Ok(has_unflushed)
     }
 
     /// Syncs the sealed segments; returns whether any was unsynced. A roll does not sync, so a background thread calls
-    /// this (Kafka's `flush-log` task). As a result, only the newest segments are at risk in a crash and need recovery.
+    /// this (Kafka's `flush-log` task). That way, only the newest segments are at risk in a crash and need recovery.
     pub fn flush_sealed(&self) -> Result<bool, StorageError> {
         let has_unflushed = self.has_unflushed_segments();
         if has_unflushed {
@@ -76,8 +76,8 @@ impl Log {
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;
         let attached = self.checkpoints.read();
-        let Some((checkpoints, at)) = &*attached else { return Ok(()) };
-        Ok(checkpoints.set_recovery_point(at, || self.recovery_checkpoint())?)
+        let Some((checkpoints, partition)) = &*attached else { return Ok(()) };
+        Ok(checkpoints.set_recovery_point(partition, || self.recovery_checkpoint())?)
     }
 
     /// Syncs if at least `flush.messages` records are unsynced.

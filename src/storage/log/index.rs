@@ -27,8 +27,9 @@ pub(super) trait Entry: Copy {
 #[derive(Debug)]
 pub(super) struct Index<E> {
     base: Offset,
-    /// The entries from `in_memory_from` on.
+    /// The newest entries, from entry number `in_memory_from` on.
     in_memory: Vec<E>,
+    /// Number of entries that are only in the file.
     in_memory_from: usize,
     /// Number of entries in the file; at least `in_memory_from`.
     written: usize,
@@ -116,7 +117,7 @@ impl<E: Entry> Index<E> {
         File::open_append_rw(path)?.set_len(0)
     }
 
-    /// Returns the last entry that satisfies `before`, which must be true up to some entry and false after it. `open`
+    /// Returns the last entry that satisfies `before`. All entries that satisfy it must precede all others. `open`
     /// opens the file, if needed.
     pub(super) fn floor(
         &self,

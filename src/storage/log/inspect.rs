@@ -15,8 +15,8 @@ use super::time_index::TimeEntry;
 pub use super::txn_index::read as aborted_txns;
 
 /// Calls `visit` with the position and content of each batch in a segment or metadata snapshot, until `visit` returns
-/// `Break`. Returns the position after the last batch, and the parse error if invalid bytes follow it. Checksums are
-/// not checked.
+/// `Break`. Returns the position where the scan stopped, and the parse error if it stopped at invalid bytes. Checking
+/// the checksums is up to `visit`.
 ///
 /// # Errors
 /// The file cannot be read, or `visit` fails.
@@ -28,7 +28,7 @@ pub fn for_each_batch(
     super::scan::batches(&file, 0, file.len()?, visit)
 }
 
-/// Returns the entries of an offset index: last offsets of batches, and their positions in the segment.
+/// Returns the entries of an offset index. Each holds a batch's last offset and the batch's position in the segment.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -49,6 +49,6 @@ pub fn time_index(path: &Path, base: Offset) -> io::Result<Vec<(Timestamp, Offse
 fn entries<E: Entry>(path: &Path, base: Offset) -> io::Result<Vec<E>> {
     let bytes = host::fs::read(path)?;
     let used = bytes.chunks_exact(E::LEN).take_while(|entry| entry.iter().any(|byte| *byte != 0));
-    let entry = |entry| E::read(entry, base).ok_or_else(|| io::Error::from(io::ErrorKind::InvalidData));
-    used.map(entry).collect()
+    let parse = |entry| E::read(entry, base).ok_or_else(|| io::Error::from(io::ErrorKind::InvalidData));
+    used.map(parse).collect()
 }

@@ -63,8 +63,8 @@ impl Log {
     }
 
     /// Stops the log from writing to the checkpoints of its log directory, and waits for any such write to finish.
-    /// Called when the log is deleted: a compaction or append may still be running when a new log is created for the
-    /// same partition.
+    /// Called when the log is deleted, so that a compaction or append that is still running cannot overwrite the
+    /// checkpoints of a new log for the same partition.
     pub(crate) fn detach_checkpoints(&self) {
         *self.checkpoints.write() = None;
     }

@@ -42,15 +42,15 @@ pub struct OpenOptions {
 impl OpenOptions {
     /// Options for a log without checkpoints: a new one, or one to be recovered completely.
     pub fn new(dir: impl Into<PathBuf>, config: LogConfig) -> Self {
-        let none = Offset(0);
+        let zero = Offset(0);
         Self {
             dir: dir.into(),
             topic_id: None,
             config,
             clean: false,
-            recovery_point: none,
-            log_start: none,
-            high_watermark: none,
+            recovery_point: zero,
+            log_start: zero,
+            high_watermark: zero,
             cleaner_checkpoint: None,
             checkpoints: None,
         }
@@ -59,8 +59,8 @@ impl OpenOptions {
     /// Returns true for a compacted log that has no recovery point on disk, for example because it was moved here by
     /// hand or restored from a backup. Any offset gap in such a log may be the result of compaction.
     pub(super) fn is_compacted_without_checkpoint(&self) -> bool {
-        let Some((checkpoints, at)) = &self.checkpoints else { return false };
-        self.config.compact && !checkpoints.has_recovery_point(at)
+        let Some((checkpoints, partition)) = &self.checkpoints else { return false };
+        self.config.compact && !checkpoints.has_recovery_point(partition)
     }
 }
 
@@ -88,8 +88,8 @@ impl Log {
         Ok(log)
     }
 
-    /// Creates an empty log, without looking for existing files. If the directory exists already, the log is opened
-    /// instead.
+    /// Creates an empty log in a new directory, skipping the scan for segments. If the directory already exists, opens
+    /// the log instead.
     ///
     /// `sibling` is the directory of another partition of the topic. Its `partition.metadata` has the same content and
     /// is hard-linked, so only the first partition of a topic has to write and sync that file.

@@ -1,4 +1,4 @@
-//! Queries about a log's producers.
+//! Lists and expires a log's producers, and checks their transactions.
 
 use model::{ProducerIdAndEpoch, Sequence, Timestamp, TransactionCheck, VerificationGuard};
 use replication::producers::{ActiveProducer, ProducerError};
@@ -13,6 +13,8 @@ impl Log {
 
     /// Starts the verification of a producer's transaction (KIP-890), unless the transaction is already open in this
     /// log: see [`Producers::start_verification`](replication::producers::Producers::start_verification).
+    ///
+    /// `adds_partition` is true if the leader adds the partition to the transaction (transaction version 2).
     ///
     /// # Errors
     /// The producer is fenced.
@@ -32,7 +34,7 @@ impl Log {
         self.writer.lock().producers.has_late_transaction(now, max_transaction_ms)
     }
 
-    /// Expires producers that have been idle for `producer.id.expiration.ms`; returns their number.
+    /// Expires producers that have been idle for `producer.id.expiration.ms`. Returns how many expired.
     pub fn expire_producers(&self, now: Timestamp) -> usize {
         let expiration = self.config.load().producer_expiration_ms;
         self.writer.lock().producers.expire(now, expiration)

@@ -123,8 +123,8 @@ impl Log {
                 let message = format!("the batch at offset {} ends after its segment", first.base_offset);
                 return Err(StorageError::Corrupt(message).into());
             }
-            let ends_here = segment.base != log_end.base && next_base.is_some_and(|base| base <= upto);
-            let (limit, limit_offset) = if ends_here {
+            let is_sealed_below_upto = segment.base != log_end.base && next_base.is_some_and(|base| base <= upto);
+            let (limit, limit_offset) = if is_sealed_below_upto {
                 (size, next_base.unwrap_or(upto))
             } else if segment.base == log_end.base && upto == log_end.end {
                 (size, upto)
@@ -156,7 +156,7 @@ impl Log {
                 position: first.position,
                 len,
                 first_batch_larger_than_max: false,
-                ends_at_roll: ends_here && end == size && next_offset < upto,
+                ends_at_roll: is_sealed_below_upto && end == size && next_offset < upto,
                 from,
                 next_offset,
             });
@@ -241,7 +241,8 @@ fn position_of(segment: &Segment, file: &File, upto: Offset, size: u64) -> io::R
     Ok(segment.find(file, upto, size)?.map_or(size, |header| header.position))
 }
 
-/// Returns the end position of the last batch that ends at or before `max`, and the offset after it.
+/// Returns the end position of the last batch that ends at or before `max`, and the offset after it. `from`, `max`
+/// and `limit` are file positions; only the batches between `from` and `limit` are considered.
 fn whole_batches(segment: &Segment, file: &File, from: u64, max: u64, limit: u64) -> io::Result<(u64, Offset)> {
     let boundary = segment.boundary_before(max)?.max(from);
     match whole_batches_from(boundary, segment, file, max, limit) {

@@ -41,8 +41,8 @@ impl LogLoader<'_> {
         if let (0, Some(BatchError::Magic(magic @ 0..=1))) = (end, problem) {
             return Err(OpenError::Format(segment.path(LOG), magic));
         }
-        let was_truncated = end < size;
-        if was_truncated {
+        let has_invalid_tail = end < size;
+        if has_invalid_tail {
             let bytes = size - end;
             tracing::warn!(
                 dir = %self.options.dir.display(), %base, bytes, ?problem,
@@ -54,7 +54,7 @@ impl LogLoader<'_> {
         segment.close_file();
         self.snapshots.take(self.partition_dir, &producers)?;
         self.producers = Some(producers);
-        Ok(was_truncated)
+        Ok(has_invalid_tail)
     }
 
     /// Rebuilds the indexes of a segment, up to the first invalid batch. Returns the end position of the valid batches,
@@ -63,7 +63,7 @@ impl LogLoader<'_> {
         let file = segment.file()?;
         let (mut last, mut indexed_at, mut problem, mut is_dense) = (segment.base.plus(-1), 0, None, true);
         producers.set_end_offset(producers.end_offset().max(segment.base));
-        let (end, stopped) = scan::batches(&file, 0, segment.size(), |position, batch| {
+        let (end, scan_error) = scan::batches(&file, 0, segment.size(), |position, batch| {
             let offset = batch.last_offset();
             if let Err(error) = batch.check_crc() {
                 problem = Some(error);
@@ -84,7 +84,7 @@ impl LogLoader<'_> {
             Ok(ControlFlow::Continue(()))
         })?;
         self.dense_end = is_dense.then(|| last.plus(1));
-        Ok((end, problem.or(stopped)))
+        Ok((end, problem.or(scan_error)))
     }
 
     /// Adds the leader epoch of a batch to the epoch cache. The batch takes precedence over `leader-epoch-checkpoint`,
@@ -103,8 +103,8 @@ impl LogLoader<'_> {
 }
 
 /// Updates the producer state by replaying the batches from `producers.end_offset()` to `upto`. Calls `at_base`
-/// whenever the replay is at a segment's base offset. Skips corrupt batches, and any batches that they make
-/// unreachable: corruption must not prevent the log from opening.
+/// whenever the replay is at a segment's base offset. Skips corrupt batches, and the rest of a segment after a batch
+/// that cannot be parsed: corruption must not prevent the log from opening.
 pub(super) fn advance(
     producers: &mut Producers,
     segments: &[Arc<Segment>],
@@ -112,8 +112,8 @@ pub(super) fn advance(
     mut at_base: impl FnMut(&Producers) -> io::Result<()>,
 ) -> io::Result<()> {
     for (at, segment) in segments.iter().enumerate() {
-        let is_known = segments.get(at + 1).is_some_and(|next| next.base <= producers.end_offset());
-        if is_known || segment.base >= upto || producers.end_offset() >= upto {
+        let is_replayed = segments.get(at + 1).is_some_and(|next| next.base <= producers.end_offset());
+        if is_replayed || segment.base >= upto || producers.end_offset() >= upto {
             continue;
         }
         let from = producers.end_offset().max(segment.base);
@@ -136,8 +136,8 @@ pub(super) fn advance(
             if batch.base_offset() >= upto {
                 return Ok(ControlFlow::Break(()));
             }
-            let fits = (producers.end_offset()..upto).contains(&batch.last_offset());
-            if fits
+            let is_in_range = (producers.end_offset()..upto).contains(&batch.last_offset());
+            if is_in_range
                 && batch.check_crc().is_ok()
                 && let Ok(info) = BatchInfo::of(&batch, 0)
             {

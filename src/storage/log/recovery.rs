@@ -66,7 +66,7 @@ pub(super) struct LogLoader<'a> {
     /// The producer state at the end of the segment that was recovered last.
     pub(super) producers: Option<Producers>,
     deleted_files: DeletedFiles,
-    /// The end offset of the segment that was recovered last, if it has no offset gaps.
+    /// The end offset of the most recently recovered segment; `None` if that segment has offset gaps.
     pub(super) dense_end: Option<Offset>,
     /// All records below this offset are flushed, with their indexes.
     recovery_point: Offset,
@@ -92,12 +92,12 @@ impl<'a> LogLoader<'a> {
 
     pub(super) fn load(mut self) -> Result<LoadedLog, OpenError> {
         let found = temporary::tidy(&self.options.dir)?;
-        let of = |suffix| {
+        let offsets_of = |suffix| {
             let parsed = found.iter().filter_map(|entry| files::parse(&entry.name));
-            parsed.filter(move |(_, of)| *of == suffix).map(|(offset, _)| offset)
+            parsed.filter(move |(_, file_suffix)| *file_suffix == suffix).map(|(offset, _)| offset)
         };
-        self.snapshots = Snapshots::new(of(SNAPSHOT));
-        let written = self.read_epochs()?;
+        self.snapshots = Snapshots::new(offsets_of(SNAPSHOT));
+        let stored_epochs = self.read_epochs()?;
         let candidates = self.segments(&found)?;
         let mut segments = self.recover(candidates)?;
         let end = self.end(&mut segments)?;
@@ -105,7 +105,7 @@ impl<'a> LogLoader<'a> {
         let start = self.options.log_start.max(first);
         self.epochs.truncate_from_end(end);
         self.epochs.truncate_from_start(start);
-        let mut epochs_changed = self.epochs != written;
+        let mut epochs_changed = self.epochs != stored_epochs;
         if epochs_changed && !self.trust_flushed {
             host::fs::replace(self.partition_dir.path(files::EPOCHS), self.epochs.to_checkpoint().as_bytes())?;
             epochs_changed = false;
@@ -199,20 +199,20 @@ impl<'a> LogLoader<'a> {
         Ok((Arc::new(Segment::existing(self.partition_dir, base, size, offsets, times, self.now)), is_sound))
     }
 
-    /// Recovers the segments after the recovery point, and those with invalid indexes. If an unflushed segment is
-    /// truncated, all later segments are deleted.
+    /// Recovers the segments from the one that contains the recovery point onwards, and those with invalid indexes. If
+    /// an unflushed segment is truncated, all later segments are deleted.
     fn recover(&mut self, candidates: Vec<(Arc<Segment>, bool)>) -> Result<Vec<Arc<Segment>>, OpenError> {
         let point = if self.options.clean { Offset(i64::MAX) } else { self.options.recovery_point };
-        let flushed = candidates.partition_point(|(segment, _)| segment.base <= point).saturating_sub(1);
-        let unflushed = match (self.trust_flushed, self.options.clean) {
+        let first_unflushed = candidates.partition_point(|(segment, _)| segment.base <= point).saturating_sub(1);
+        let recover_from = match (self.trust_flushed, self.options.clean) {
             (false, _) => 0,
             (true, true) => usize::MAX,
-            (true, false) => flushed,
+            (true, false) => first_unflushed,
         };
         let mut segments = Vec::with_capacity(candidates.len());
         let (mut truncated, mut lost) = (false, Vec::new());
-        for (at, (segment, is_sound)) in candidates.into_iter().enumerate() {
-            if at > unflushed && self.is_after_lost_records(segment.base) {
+        for (index, (segment, is_sound)) in candidates.into_iter().enumerate() {
+            if index > recover_from && self.is_after_lost_records(segment.base) {
                 tracing::warn!(
                     dir = %self.options.dir.display(), base = %segment.base,
                     "the previous segment has lost its last records; deleting this segment and all later ones"
@@ -223,12 +223,12 @@ impl<'a> LogLoader<'a> {
                 lost.push(segment);
                 continue;
             }
-            if !is_sound || at >= unflushed {
-                if at < flushed {
+            if !is_sound || index >= recover_from {
+                if index < first_unflushed {
                     self.lower_recovery_point(segment.base)?;
                 }
                 let was_truncated = self.recover_segment(&segment, &segments)?;
-                truncated = was_truncated && at >= unflushed;
+                truncated = was_truncated && index >= recover_from;
                 if was_truncated && !truncated {
                     segment.truncate_file()?;
                 }
@@ -246,12 +246,12 @@ impl<'a> LogLoader<'a> {
         Ok(segments)
     }
 
-    /// Lowers the recovery point, in memory and on disk, before indexes below it are rebuilt. Otherwise the startup
-    /// after a power cut would trust half-written indexes.
+    /// Lowers the recovery point, in memory and on disk. Call this before rebuilding indexes below it. Otherwise the
+    /// startup after a power cut would trust half-written indexes.
     fn lower_recovery_point(&mut self, to: Offset) -> io::Result<()> {
         self.recovery_point = self.recovery_point.min(to);
-        let Some((checkpoints, at)) = &self.options.checkpoints else { return Ok(()) };
-        checkpoints.limit(at, Limit { recovery_point: to, end: Offset(i64::MAX) });
+        let Some((checkpoints, partition)) = &self.options.checkpoints else { return Ok(()) };
+        checkpoints.limit(partition, Limit { recovery_point: to, end: Offset(i64::MAX) });
         checkpoints.apply_limits().map_err(io::Error::other)
     }
 
@@ -307,11 +307,11 @@ impl<'a> LogLoader<'a> {
         let bases: BTreeSet<Offset> = segments.iter().map(|segment| segment.base).collect();
         let newest: BTreeSet<Offset> = bases.iter().rev().take(2).copied().collect();
         self.snapshots.remove_strays(self.partition_dir, &bases)?;
-        let had_none = self.snapshots.is_empty();
+        let had_no_snapshots = self.snapshots.is_empty();
         self.snapshots.remove(self.partition_dir, |offset| offset > end || offset <= start)?;
         let mut producers = match self.producers.take() {
             Some(producers) if producers.end_offset() == end => producers,
-            _ if had_none && self.options.clean && self.trust_flushed => {
+            _ if had_no_snapshots && self.options.clean && self.trust_flushed => {
                 // No snapshots after a clean shutdown: do not rebuild the state from the log. Either no batch ever had
                 // a producer id, or the snapshots were removed on purpose.
                 let mut producers = Producers::starting_at(start);
@@ -336,10 +336,10 @@ impl<'a> LogLoader<'a> {
         Ok(producers)
     }
 
-    /// Returns the producer state of the newest snapshot up to `upto`.
-    pub(super) fn load_producers(&mut self, start: Offset, upto: Offset) -> io::Result<Producers> {
+    /// Returns the producer state of the newest snapshot at or below `max_offset`.
+    pub(super) fn load_producers(&mut self, start: Offset, max_offset: Offset) -> io::Result<Producers> {
         let expiration = self.options.config.producer_expiration_ms;
-        self.snapshots.load(self.partition_dir, start, upto, self.now, expiration)
+        self.snapshots.load(self.partition_dir, start, max_offset, self.now, expiration)
     }
 
     /// Removes a segment from the log. Its files are deleted later.

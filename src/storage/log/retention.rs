@@ -96,9 +96,9 @@ impl Log {
         let mut count = 0;
         for (at, segment) in segments.iter().enumerate() {
             let next = segments.get(at + 1).map(Arc::as_ref);
-            let upper = next.map_or_else(|| self.end_offset(), |next| next.base);
+            let segment_end = next.map_or_else(|| self.end_offset(), |next| next.base);
             let is_last_and_empty = next.is_none() && segment.size() == 0;
-            if is_last_and_empty || high_watermark < upper || !should_delete(segment, next)? {
+            if is_last_and_empty || high_watermark < segment_end || !should_delete(segment, next)? {
                 break;
             }
             count += 1;
@@ -114,13 +114,13 @@ impl Log {
         // Raise the log start offset before removing the segments. Otherwise a concurrent read would silently skip the
         // deleted records instead of failing as out of range.
         let start = self.segments.read().get(count).map_or(Offset(0), |segment| segment.base);
-        let is_raised = self.start.fetch_max(start.0, Ordering::AcqRel) < start.0;
+        let start_was_raised = self.start.fetch_max(start.0, Ordering::AcqRel) < start.0;
         let mut finish = || -> io::Result<()> {
             let deleted: Vec<_> = self.segments.write().drain(..count).collect();
             for segment in deleted {
                 self.delete_segment(writer, segment, now)?;
             }
-            if is_raised { self.on_log_start(writer, start) } else { Ok(()) }
+            if start_was_raised { self.on_log_start(writer, start) } else { Ok(()) }
         };
         finish().map_err(|error| self.fail(error))?;
         Ok(count)
@@ -129,8 +129,8 @@ impl Log {
     /// Deletes the files and the producer snapshot of a segment that is no longer in the segment list. All files are
     /// renamed first and removed later.
     ///
-    /// The files stay open until the last reference to the segment is dropped. The caller must not keep one, or
-    /// deleting many segments would exceed the limit on open files.
+    /// The segment keeps the renamed files open for readers until it is dropped. The caller must not keep a reference
+    /// to it, or deleting many segments would exceed the limit on open files.
     pub(super) fn delete_segment(&self, writer: &mut Writer, segment: Arc<Segment>, now: Timestamp) -> io::Result<()> {
         let base = segment.base;
         self.delete_segment_files(writer, segment, now)?;
@@ -152,7 +152,7 @@ impl Log {
     ) -> io::Result<()> {
         let due = now.plus_ms(self.config.load().file_delete_delay_ms);
         writer.deleted_files.renamed(segment.mark_deleted()?, due);
-        self.recently_read.lock().retain(|kept| !Arc::ptr_eq(kept, &segment));
+        self.recently_read.lock().retain(|cached| !Arc::ptr_eq(cached, &segment));
         segment.close_file();
         writer.unsynced.files = true;
         Ok(())

@@ -32,20 +32,20 @@ impl Log {
         let Some(active) = self.active() else { return Err(StorageError::Closed) };
         let config = self.config.load();
         let size = active.size();
-        let waited = match active.first_timestamp()? {
+        let age_ms = match active.first_timestamp()? {
             Some(Timestamp(ts @ 0..)) => newest.0.saturating_sub(ts),
             _ => now.ms_since(active.created),
         };
-        let is_old = size > 0 && waited > config.max_segment_ms().saturating_sub(writer.roll_jitter_ms);
+        let is_old = size > 0 && age_ms > config.max_segment_ms().saturating_sub(writer.roll_jitter_ms);
         // Roll if `last` is too far from the base offset: the indexes store relative offsets in 31 bits.
-        let is_far = last.0 - active.base.0 > i64::from(i32::MAX);
-        let is_full = size > 0 && active.is_index_full(config.segment_index_bytes);
-        if size + bytes > config.segment_bytes || is_old || is_full || is_far {
+        let offset_overflows = last.0 - active.base.0 > i64::from(i32::MAX);
+        let is_index_full = size > 0 && active.is_index_full(config.segment_index_bytes);
+        if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows {
             // The new segment starts at the log end offset, since recovery would mistake a gap for lost records. It
             // starts at `first` only if the relative offset of `last` would still be too large.
             let next = writer.next_offset;
-            let is_far = last.0 - next.0 > i64::from(i32::MAX);
-            self.roll_at(writer, if is_far { first } else { next }, now)?;
+            let still_overflows = last.0 - next.0 > i64::from(i32::MAX);
+            self.roll_at(writer, if still_overflows { first } else { next }, now)?;
         }
         Ok(())
     }
@@ -59,8 +59,8 @@ impl Log {
     }
 
     fn begin_segment(&self, writer: &mut Writer, old: &Arc<Segment>, base: Offset, now: Timestamp) -> io::Result<()> {
-        // If the recovery point was lowered only in memory, checkpoint it now. `old` is about to be sealed with
-        // unsynced indexes, and a stale checkpoint could make recovery trust them.
+        // If the recovery point was lowered only in memory (`is_limited`), checkpoint it now. `old` is about to be
+        // sealed with unsynced indexes, and a stale checkpoint could make recovery trust them.
         if std::mem::take(&mut writer.is_limited) {
             self.apply_checkpoint_limits()?;
         }
@@ -69,10 +69,10 @@ impl Log {
         // write one before the first roll, unless the periodic checkpoint already has.
         if config.compact
             && self.segment_count() == 1
-            && let Some((checkpoints, at)) = &*self.checkpoints.read()
-            && !checkpoints.has_recovery_point(at)
+            && let Some((checkpoints, partition)) = &*self.checkpoints.read()
+            && !checkpoints.has_recovery_point(partition)
         {
-            checkpoints.set_recovery_point(at, || self.recovery_checkpoint())?;
+            checkpoints.set_recovery_point(partition, || self.recovery_checkpoint())?;
         }
         old.complete_indexes()?;
         old.trim()?;

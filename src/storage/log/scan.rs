@@ -14,7 +14,7 @@ const LARGE: u64 = 1 << 20;
 /// Position of a batch's checksum, which covers all bytes after it.
 const CRC_AT: u64 = 17;
 
-/// The header fields that reads need.
+/// The header fields that are needed to read from a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BatchHeader {
     /// Position in the segment, in bytes.
@@ -49,8 +49,7 @@ pub(super) struct BatchHeaders<'f> {
 }
 
 impl<'f> BatchHeaders<'f> {
-    /// Starts with the batch at `position`, and ends at `limit`, where a batch must end. `base` is the segment's base
-    /// offset.
+    /// Iterates from `position` to `limit`, which must both be batch boundaries. `base` is the segment's base offset.
     pub(super) fn new(file: &'f File, base: Offset, position: u64, limit: u64) -> Self {
         // Indexes store relative offsets in 31 bits, so no valid offset is more than `i32::MAX` above the base offset.
         let max_offset = Offset(base.0.saturating_add(i64::from(i32::MAX)));
@@ -70,27 +69,27 @@ impl<'f> BatchHeaders<'f> {
         let length = i32::from_be_bytes(part(&header, 8));
         let delta = i32::from_be_bytes(part(&header, 23));
         let base_offset = Offset(i64::from_be_bytes(part(&header, 0)));
-        let whole = LOG_OVERHEAD as u64 + u64::try_from(length).unwrap_or(0);
+        let total_len = LOG_OVERHEAD as u64 + u64::try_from(length).unwrap_or(0);
         let last_offset = Offset(base_offset.0.saturating_add(i64::from(delta)));
-        let is_batch = header[16] == 2 && whole >= HEADER_LENGTH as u64 && delta >= 0;
+        let is_batch = header[16] == 2 && total_len >= HEADER_LENGTH as u64 && delta >= 0;
         if !is_batch
             || base_offset < self.min_offset
             || last_offset > self.max_offset
-            || whole > self.limit - self.position
+            || total_len > self.limit - self.position
         {
             return Err(self.no_batch());
         }
         self.min_offset = last_offset.plus(1);
-        let head = BatchHeader {
+        let parsed = BatchHeader {
             position: self.position,
-            len: whole,
+            len: total_len,
             base_offset,
             last_offset,
             leader_epoch: LeaderEpoch(i32::from_be_bytes(part(&header, 12))),
             max_timestamp: Timestamp(i64::from_be_bytes(part(&header, 35))),
         };
-        self.position = head.end();
-        Ok(Some(head))
+        self.position = parsed.end();
+        Ok(Some(parsed))
     }
 
     fn no_batch(&self) -> io::Error {
@@ -150,8 +149,8 @@ pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Re
 /// Calls `visit` for each complete batch from `position` to `limit`, until `visit` returns `Break`. Returns the end
 /// position of the last batch for which `visit` returned `Continue`, and the error if the next batch is invalid.
 ///
-/// Checks the length and magic byte. Leaves the CRC check to `visit`, unless a batch is so large that the buffer has to
-/// grow.
+/// Checks the length and magic byte. Checking the CRC is up to `visit`: this function checks it only before growing the
+/// buffer for a large batch.
 pub(super) fn batches(
     file: &File,
     mut position: u64,

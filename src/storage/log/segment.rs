@@ -31,6 +31,7 @@ pub(super) struct Segment {
     offsets: RwLock<Index<OffsetEntry>>,
     times: RwLock<Index<TimeEntry>>,
     max_timestamp_so_far: Mutex<TimeEntry>,
+    /// True if the segment has an index file of aborted transactions.
     has_txns: AtomicBool,
     /// True if some files are unsynced. The active segment stays dirty after a flush, which syncs its records but not
     /// its indexes.
@@ -48,10 +49,10 @@ impl Segment {
         partition_dir: &Arc<PartitionDir>,
         base: Offset,
         now: Timestamp,
-        allocate: Option<u64>,
+        preallocate_bytes: Option<u64>,
     ) -> io::Result<Self> {
         let segment = Self::create_named(partition_dir, base, now, "")?;
-        if let Some(bytes) = allocate {
+        if let Some(bytes) = preallocate_bytes {
             segment.file()?.allocate(bytes)?;
         }
         Ok(segment)
@@ -76,10 +77,10 @@ impl Segment {
         partition_dir: &Arc<PartitionDir>,
         base: Offset,
         now: Timestamp,
-        allocate: Option<u64>,
+        preallocate_bytes: Option<u64>,
     ) -> io::Result<Self> {
         let segment = Self::create_files(SegmentFiles::new(partition_dir, base, ""), base, now)?;
-        if let Some(bytes) = allocate {
+        if let Some(bytes) = preallocate_bytes {
             segment.file()?.allocate(bytes)?;
         }
         Ok(segment)
@@ -202,7 +203,7 @@ impl Segment {
         *self.max_timestamp_so_far.lock()
     }
 
-    /// Updates the largest timestamp with an appended batch.
+    /// Raises the segment's largest timestamp if a batch has a larger one.
     pub(super) fn note_timestamp(&self, timestamp: Timestamp, last_offset: Offset) {
         let mut max_timestamp_so_far = self.max_timestamp_so_far.lock();
         if timestamp > max_timestamp_so_far.timestamp {
@@ -210,7 +211,7 @@ impl Segment {
         }
     }
 
-    /// The largest timestamp of the first batch, which decides when the segment is rolled (`segment.ms`).
+    /// Returns the timestamp from which `segment.ms` counts: the largest one in the first batch.
     pub(super) fn first_timestamp(&self) -> io::Result<Option<Timestamp>> {
         let known = self.first_timestamp.load(Ordering::Relaxed);
         if known != UNKNOWN {
@@ -276,7 +277,7 @@ impl Segment {
         self.offsets.read().len() as u64 >= max_bytes / 8 || self.times.read().len() as u64 + 1 >= max_bytes / 12
     }
 
-    /// Adds the largest timestamp to the time index, then writes out both indexes. The segment still accepts appends.
+    /// Adds the largest timestamp to the time index, then writes out both indexes. Appends may continue afterwards.
     pub(super) fn complete_indexes(&self) -> io::Result<()> {
         let (mut offsets, mut times) = (self.offsets.write(), self.times.write());
         times.push_if_larger(self.max_timestamp_so_far());
@@ -354,7 +355,7 @@ impl Segment {
         self.offsets.read().last()
     }
 
-    /// Returns the offset of the last time index entry that is not later than `timestamp`.
+    /// Returns the offset stored in the last time index entry that is not later than `timestamp`.
     pub(super) fn offset_before(&self, timestamp: Timestamp) -> io::Result<Offset> {
         let open = || self.open(TIME_INDEX);
         let entry = self.times.read().floor(open, |entry| entry.timestamp <= timestamp)?;

@@ -31,30 +31,35 @@ enum State {
 }
 
 impl SegmentFiles {
-    pub(super) fn new(partition_dir: &Arc<PartitionDir>, base: Offset, file_suffix: &'static str) -> Self {
-        Self { base, partition_dir: partition_dir.clone(), state: RwLock::new(State::Live(file_suffix)) }
+    pub(super) fn new(partition_dir: &Arc<PartitionDir>, base: Offset, temp_suffix: &'static str) -> Self {
+        Self { base, partition_dir: partition_dir.clone(), state: RwLock::new(State::Live(temp_suffix)) }
     }
 
     /// Returns the path of a file. The caller must rule out concurrent renames, or the path may be stale.
-    pub(super) fn path(&self, suffix: &str) -> PathBuf {
+    pub(super) fn path(&self, extension: &str) -> PathBuf {
         match &*self.state.read() {
-            State::Live(file_suffix) => self.path_with(suffix, file_suffix),
-            State::Deleted(_) => self.path_with(suffix, DELETED),
+            State::Live(temp_suffix) => self.path_with(extension, temp_suffix),
+            State::Deleted(_) => self.path_with(extension, DELETED),
         }
     }
 
-    fn path_with(&self, suffix: &str, file_suffix: &str) -> PathBuf {
-        self.partition_dir.path(&format!("{}{file_suffix}", files::name(self.base, suffix)))
+    fn path_with(&self, extension: &str, temp_suffix: &str) -> PathBuf {
+        self.partition_dir.path(&format!("{}{temp_suffix}", files::name(self.base, extension)))
     }
 
     /// Opens a file under its current name, and blocks renames meanwhile.
-    pub(super) fn open(&self, suffix: &str, open: impl FnOnce(PathBuf) -> io::Result<File>) -> io::Result<Arc<File>> {
+    pub(super) fn open(
+        &self,
+        extension: &str,
+        open: impl FnOnce(PathBuf) -> io::Result<File>,
+    ) -> io::Result<Arc<File>> {
         match &*self.state.read() {
-            State::Live(file_suffix) => {
-                self.partition_dir.open(&format!("{}{file_suffix}", files::name(self.base, suffix)), open).map(Arc::new)
-            }
+            State::Live(temp_suffix) => self
+                .partition_dir
+                .open(&format!("{}{temp_suffix}", files::name(self.base, extension)), open)
+                .map(Arc::new),
             State::Deleted(kept) => {
-                let kept = kept.iter().find(|(of, _)| *of == suffix);
+                let kept = kept.iter().find(|(kept_extension, _)| *kept_extension == extension);
                 kept.map(|(_, file)| file.clone()).ok_or_else(|| io::ErrorKind::NotFound.into())
             }
         }
@@ -65,10 +70,10 @@ impl SegmentFiles {
         self.open(LOG, File::open_read)?.modified()
     }
 
-    /// Returns the segment's file names with `file_suffix` appended, in the order in which the files are renamed:
+    /// Returns the segment's file names with `temp_suffix` appended, in the order in which the files are renamed:
     /// `.log` first.
-    pub(super) fn names(base: Offset, file_suffix: &str) -> [String; 4] {
-        OF_SEGMENT.map(|suffix| format!("{}{file_suffix}", files::name(base, suffix)))
+    pub(super) fn names(base: Offset, temp_suffix: &str) -> [String; 4] {
+        OF_SEGMENT.map(|extension| format!("{}{temp_suffix}", files::name(base, extension)))
     }
 
     /// Replaces the temporary suffix of all file names, such as `.cleaned`, with `to`.
@@ -85,9 +90,9 @@ impl SegmentFiles {
         let mut state = self.state.write();
         let State::Live(from) = *state else { return Ok(Vec::new()) };
         let mut kept = Vec::new();
-        for suffix in OF_SEGMENT {
-            match File::open_rw(self.path_with(suffix, from)) {
-                Ok(file) => kept.push((suffix, Arc::new(file))),
+        for extension in OF_SEGMENT {
+            match File::open_rw(self.path_with(extension, from)) {
+                Ok(file) => kept.push((extension, Arc::new(file))),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }

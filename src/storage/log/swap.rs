@@ -27,8 +27,8 @@ impl Log {
         self.cleaning_generation.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Replaces `old`, a sequence of segments, by `new`, whose files are synced and end with `.cleaned`. Returns false
-    /// if the compaction was aborted. Reads in progress on the old segments are not interrupted.
+    /// Replaces `old`, a sequence of segments, by `new`, whose files must already be synced and named `*.cleaned`.
+    /// Returns false if the compaction was aborted. Reads in progress on the old segments are not interrupted.
     ///
     /// After a crash, the next startup either keeps the old segments or completes the swap (`LogLoader`). To guarantee
     /// this, all files of the new segments are renamed to `.swap`, last segment first, before any old segment is
@@ -43,7 +43,7 @@ impl Log {
         let mut writer = self.writer.lock();
         self.check(&writer)?;
         let Some(at) = self.index_of(&old).filter(|_| !self.is_aborted(generation)) else { return Ok(false) };
-        let finish = || -> io::Result<()> {
+        let swap = || -> io::Result<()> {
             for segment in new.iter().rev() {
                 segment.rename(SWAP)?;
             }
@@ -60,7 +60,7 @@ impl Log {
             }
             Ok(())
         };
-        finish().map_err(|error| self.fail(error))?;
+        swap().map_err(|error| self.fail(error))?;
         drop(writer);
         // Sync the renames without the writer lock, so that appends continue. A power cut before the sync leaves a
         // partial swap, which recovery resolves.
@@ -78,8 +78,8 @@ impl Log {
         let segments = self.segments.read();
         let first = old.first()?;
         let at = segments.iter().position(|segment| Arc::ptr_eq(segment, first))?;
-        let there = segments.get(at..at + old.len()).filter(|_| at + old.len() < segments.len())?;
-        there.iter().zip(old).all(|(a, b)| Arc::ptr_eq(a, b)).then_some(at)
+        let current = segments.get(at..at + old.len()).filter(|_| at + old.len() < segments.len())?;
+        current.iter().zip(old).all(|(a, b)| Arc::ptr_eq(a, b)).then_some(at)
     }
 
     /// The offset up to which the log is compacted, for `cleaner-offset-checkpoint`.
@@ -109,10 +109,10 @@ impl Log {
     /// Sets the cleaner checkpoint after a compaction; returns false if the compaction was aborted.
     pub(super) fn set_cleaner_checkpoint(&self, offset: Offset, generation: u64) -> bool {
         let _writer = self.writer.lock();
-        let holds = !self.is_aborted(generation);
-        if holds {
+        let is_current = !self.is_aborted(generation);
+        if is_current {
             self.cleaner_checkpoint.store(offset.0, Ordering::Release);
         }
-        holds
+        is_current
     }
 }

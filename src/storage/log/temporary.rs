@@ -20,11 +20,11 @@ pub(super) fn tidy(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
     let found = files_in(dir)?;
     let base = |entry: &DirEntryInfo| files::parse(&entry.name).map_or(Offset::NONE, |(base, _)| base);
     let cleaned = found.iter().filter(|entry| entry.name.ends_with(CLEANED));
-    // Find the lowest base offset of a `.cleaned` file: `.swap` files at or after that offset belong to an incomplete
-    // swap.
-    let unfinished = cleaned.map(base).min().unwrap_or(Offset(i64::MAX));
+    // Find the lowest base offset of a `.cleaned` file. Any `.swap` files at or after that offset must be discarded:
+    // they belong to a compacted copy that was only partly renamed from `.cleaned` to `.swap`.
+    let min_cleaned_offset = cleaned.map(base).min().unwrap_or(Offset(i64::MAX));
     let (mut changed, mut replaced) = (false, Offset(i64::MAX)..Offset(i64::MIN));
-    let is_unfinished = |entry: &DirEntryInfo| entry.name.ends_with(SWAP) && base(entry) >= unfinished;
+    let is_unfinished = |entry: &DirEntryInfo| entry.name.ends_with(SWAP) && base(entry) >= min_cleaned_offset;
     // Remove those `.swap` files before the `.cleaned` files. In the opposite order, a crash in between would leave
     // what looks like a complete swap.
     for entry in found.iter().filter(|entry| is_unfinished(entry)) {
@@ -59,8 +59,8 @@ fn files_in(dir: &Path) -> io::Result<Vec<DirEntryInfo>> {
 fn finish_swaps(dir: &Path, replaced: &Range<Offset>) -> io::Result<()> {
     for entry in files_in(dir)? {
         let Some((offset, suffix)) = files::parse(&entry.name) else { continue };
-        let is_part = files::OF_SEGMENT.contains(&suffix) || suffix == SNAPSHOT;
-        if is_part && replaced.contains(&offset) {
+        let belongs_to_segment = files::OF_SEGMENT.contains(&suffix) || suffix == SNAPSHOT;
+        if belongs_to_segment && replaced.contains(&offset) {
             files::remove_if_there(&entry.path)?;
         }
     }

@@ -12,11 +12,11 @@ use super::{Log, ReadError, scan};
 /// Maximum decompressed size of a batch.
 const MAX_BYTES: usize = 1 << 30;
 
-/// A record's timestamp, offset and leader epoch.
+/// A record's timestamp, offset and leader epoch; `None` if no record matches.
 type TimestampAndOffset = Option<(Timestamp, Offset, LeaderEpoch)>;
 
 impl Log {
-    /// Returns the first record with a timestamp of at least `timestamp`; `None` if there is none. Skips batches with
+    /// Finds the first record with a timestamp of at least `timestamp`; `None` if there is none. Skips batches with
     /// older timestamps without decompressing them.
     pub fn offset_for_timestamp(&self, timestamp: Timestamp) -> Result<TimestampAndOffset, ReadError> {
         self.retry_if_corrupt(|| self.find_timestamp(timestamp))
@@ -36,7 +36,7 @@ impl Log {
                 if header.max_timestamp < timestamp || header.last_offset < start {
                     continue;
                 }
-                let matches = |at: Timestamp, offset: Offset| at >= timestamp && offset >= start;
+                let matches = |time: Timestamp, offset: Offset| time >= timestamp && offset >= start;
                 if let Some(found) = first_record(&file, &header, matches)? {
                     return Ok(Some(found));
                 }
@@ -45,7 +45,7 @@ impl Log {
         Ok(None)
     }
 
-    /// Returns the first record with the largest timestamp; `None` if no record has a timestamp. Also `None` if
+    /// Finds the first record with the largest timestamp; `None` if no record has a timestamp. Also `None` if
     /// compaction has emptied the batch with the largest timestamp: Kafka does not search further either
     /// (`RecordBatch.offsetOfMaxTimestamp`).
     pub fn max_timestamp_offset(&self) -> Result<TimestampAndOffset, ReadError> {
@@ -65,13 +65,13 @@ impl Log {
         }
         let file = self.file_of(segment, log_end.base)?;
         match segment.find(&file, max_timestamp_so_far.offset, segment.size())? {
-            Some(header) => first_record(&file, &header, |at, _| at >= max_timestamp_so_far.timestamp),
+            Some(header) => first_record(&file, &header, |time, _| time >= max_timestamp_so_far.timestamp),
             None => Ok(None),
         }
     }
 }
 
-/// Returns the first record of a batch for which `matches` returns true.
+/// Finds the first record of a batch for which `matches` returns true.
 fn first_record(
     file: &Arc<File>,
     header: &BatchHeader,

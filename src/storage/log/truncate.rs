@@ -25,13 +25,13 @@ impl Log {
             }
             return Ok(false);
         }
-        let first = self.segments.read().first().map_or(Offset(0), |segment| segment.base);
-        let done = if first > offset {
+        let first_base = self.segments.read().first().map_or(Offset(0), |segment| segment.base);
+        let result = if first_base > offset {
             self.truncate_fully(&mut writer, offset, now)
         } else {
             self.truncate_tail(&mut writer, offset, now)
         };
-        done.map_err(|error| self.fail(error))?;
+        result.map_err(|error| self.fail(error))?;
         Ok(true)
     }
 
@@ -104,16 +104,16 @@ impl Log {
     /// after a power cut.
     fn truncate_checkpoints(&self, end: Offset) -> io::Result<()> {
         self.recovery_point.fetch_min(end.0, Ordering::AcqRel);
-        // The truncated segment's indexes are not synced. Keep the recovery point inside that segment, so that recovery
-        // rebuilds them even if the log rolls before a crash.
+        // Truncating a segment does not fsync its indexes. Keep the recovery point inside that segment, so that
+        // recovery rebuilds the indexes even if the log rolls before a crash.
         let base = self.segment_with(end).map_or(end, |(segment, _)| segment.base);
         self.limit_checkpoints(Limit { recovery_point: end.plus(-1).max(base.min(end)), end });
         self.apply_checkpoint_limits()
     }
 
     pub(super) fn limit_checkpoints(&self, limit: Limit) {
-        if let Some((checkpoints, at)) = &*self.checkpoints.read() {
-            checkpoints.limit(at, limit);
+        if let Some((checkpoints, partition)) = &*self.checkpoints.read() {
+            checkpoints.limit(partition, limit);
         }
     }
 

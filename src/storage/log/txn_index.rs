@@ -37,7 +37,7 @@ impl AbortedTxn {
     }
 
     fn decode(mut bytes: &[u8]) -> io::Result<Self> {
-        let mut version_and = || -> Option<Self> {
+        let mut parse = || -> Option<Self> {
             (bytes.try_get_i16().ok()? == VERSION).then_some(())?;
             Some(Self {
                 producer_id: ProducerId(bytes.try_get_i64().ok()?),
@@ -46,7 +46,7 @@ impl AbortedTxn {
                 last_stable_offset: Offset(bytes.try_get_i64().ok()?),
             })
         };
-        version_and().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "malformed transaction index entry"))
+        parse().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "malformed transaction index entry"))
     }
 }
 
@@ -69,8 +69,8 @@ pub(super) fn read_file(file: &File) -> io::Result<Vec<AbortedTxn>> {
 /// Appends an entry; creates the file if needed.
 pub(super) fn append(path: &Path, txn: AbortedTxn) -> io::Result<()> {
     let file = File::open_append_rw(path)?;
-    let len = file.len()? / ENTRY as u64 * ENTRY as u64;
-    file.write_all_at(&txn.encode(), len)
+    let position = file.len()? / ENTRY as u64 * ENTRY as u64;
+    file.write_all_at(&txn.encode(), position)
 }
 
 /// Removes the transactions with markers at or after `end`.

@@ -123,8 +123,8 @@ impl LogManager {
 
     /// Returns the logs that may be compacted now.
     fn compacted(&self) -> impl Iterator<Item = (TopicPartition, Hosted)> {
-        let may = |log: &Log| log.config().compact && !log.is_cleaning_blocked() && !log.is_offline();
-        self.all_hosted().into_iter().filter(move |(_, hosted)| hosted.dir.is_online() && may(&hosted.log))
+        let may_compact = |log: &Log| log.config().compact && !log.is_cleaning_blocked() && !log.is_offline();
+        self.all_hosted().into_iter().filter(move |(_, hosted)| hosted.dir.is_online() && may_compact(&hosted.log))
     }
 
     /// Marks the cleaner checkpoint of a directory for a rewrite, after a log was truncated.

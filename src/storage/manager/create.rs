@@ -53,7 +53,7 @@ pub struct LogSpec {
     pub at: TopicPartition,
     /// The topic id.
     pub topic_id: TopicId,
-    /// The assigned directory in the metadata (KIP-858). `None` and reserved ids mean no assignment.
+    /// The assigned directory in the metadata (KIP-858). `None` and reserved ids do not select a directory.
     pub assigned: Option<DirectoryId>,
     /// The topic configuration.
     pub config: LogConfig,
@@ -148,8 +148,8 @@ impl LogManager {
         if self.unopened.lock().contains_key(at) {
             return Err(CreateError::Corrupt(at.clone()));
         }
-        let copy = self.future_logs.read().get(at).map(|hosted| hosted.log.topic_id());
-        match copy {
+        let future_topic_id = self.future_logs.read().get(at).map(|hosted| hosted.log.topic_id());
+        match future_topic_id {
             None => Ok(None),
             // Discard a future log left over from a deleted topic with the same name.
             Some(Some(other)) if other != spec.topic_id => {
@@ -225,21 +225,21 @@ impl LogManager {
         };
         let mut made = host::task::parallel("log-creation", threads, ahead, make);
         made.extend(host::task::parallel("log-creation", threads, others, make));
-        let (mut again, mut logs) = (Vec::new(), self.logs.write());
+        let (mut retries, mut logs) = (Vec::new(), self.logs.write());
         for (Job { result, spec, dir }, made) in made {
             match made {
                 Ok(log) => {
                     logs.insert(spec.at, Hosted { log: log.clone(), dir });
                     set(results, result, Ok(log));
                 }
-                Err(CreateError::Open(OpenError::Io(_))) => again.push((result, spec)),
+                Err(CreateError::Open(OpenError::Io(_))) => retries.push((result, spec)),
                 Err(error) => set(results, result, Err(error)),
             }
         }
-        again
+        retries
     }
 
-    /// Returns the directory of another partition of the topic, in the same log directory.
+    /// Returns the partition directory of an existing log that has the same topic and log directory as `job`.
     fn sibling(&self, job: &Job) -> Option<PathBuf> {
         let logs = self.logs.read();
         let first = TopicPartition { topic: job.spec.at.topic.clone(), partition: PartitionIndex(0) };
@@ -252,9 +252,9 @@ impl LogManager {
     /// Creates the log of a partition in `dir`. An I/O error takes `dir` offline. For `sibling`, see
     /// [`Log::create`].
     ///
-    /// First rewrites any checkpoint that still lists a deleted log of the same name. Otherwise crash recovery would
-    /// apply the old offsets to the new log, and truncate or empty it. A single rewrite drops the entries of all
-    /// deleted logs.
+    /// Before creating the log, rewrites any checkpoint that still lists a deleted log of the same name. Otherwise
+    /// crash recovery would apply the old offsets to the new log, and truncate or empty it. A single rewrite drops the
+    /// entries of all deleted logs.
     pub(super) fn create_log(
         &self,
         dir: &Arc<LogDir>,

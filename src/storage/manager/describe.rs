@@ -49,14 +49,14 @@ impl LogManager {
             let space = host::fs::total_and_usable_space(dir.path()).ok().filter(|_| dir.is_online());
             let bytes = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
             let is_here = |(_, hosted): &&(TopicPartition, Hosted)| Arc::ptr_eq(&hosted.dir, dir) && dir.is_online();
-            let current = logs.iter().filter(is_here).map(|(at, hosted)| {
+            let current = logs.iter().filter(is_here).map(|(id, hosted)| {
                 let lag = hosted.log.high_watermark().0 - hosted.log.end_offset().0;
-                LogInfo { id: at.clone(), size: hosted.log.size(), offset_lag: lag.max(0), is_future: false }
+                LogInfo { id: id.clone(), size: hosted.log.size(), offset_lag: lag.max(0), is_future: false }
             });
-            let future = future_logs.iter().filter(is_here).map(|(at, hosted)| {
-                let original = self.get(at).filter(|log| !log.is_offline());
-                let lag = original.map_or(-1, |log| log.end_offset().0 - hosted.log.end_offset().0);
-                LogInfo { id: at.clone(), size: hosted.log.size(), offset_lag: lag, is_future: true }
+            let future = future_logs.iter().filter(is_here).map(|(id, hosted)| {
+                let current_log = self.get(id).filter(|log| !log.is_offline());
+                let lag = current_log.map_or(-1, |log| log.end_offset().0 - hosted.log.end_offset().0);
+                LogInfo { id: id.clone(), size: hosted.log.size(), offset_lag: lag, is_future: true }
             });
             let mut here: Vec<LogInfo> = current.chain(future).collect();
             here.sort_by(|one, other| one.id.cmp(&other.id));

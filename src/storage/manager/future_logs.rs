@@ -82,7 +82,7 @@ impl LogManager {
         Ok(log)
     }
 
-    /// Deletes the future log of a partition, if there is one, and allows compactions of the current log again. If the
+    /// Deletes the future log of a partition, if there is one, and resumes compaction of the current log. If the
     /// future log's directory is offline, its files stay on disk.
     pub fn discard_future_log(&self, at: &TopicPartition) {
         let _lock = self.creation_or_deletion.lock();
@@ -106,7 +106,7 @@ impl LogManager {
         }
     }
 
-    /// Schedules the removal of a log that already has the suffix `-delete`, and marks the checkpoints as stale.
+    /// Schedules the removal of a log whose directory already ends in `-delete`, and marks the checkpoints as stale.
     pub(super) fn schedule_deletion(&self, path: PathBuf, Hosted { log, dir }: Hosted) {
         log.detach_checkpoints();
         self.schedule_path_deletion(path, Some(log), dir);
@@ -128,29 +128,29 @@ impl LogManager {
         if [&current, &future].into_iter().any(|hosted| !hosted.dir.is_online() || hosted.log.is_offline()) {
             return Err(ReplaceError::Gone);
         }
-        let failed = |hosted: &Hosted, error: StorageError| {
+        let fail_dir = |hosted: &Hosted, error: StorageError| {
             hosted.dir.fail(&error);
             self.take_logs_offline(&hosted.dir);
             Err(error.into())
         };
-        let (name, deleted) = (current.log.dir(), current.dir.path().join(names::deleted(at)));
+        let (original_path, deleted_path) = (current.log.dir(), current.dir.path().join(names::deleted(at)));
         // Sync the first rename before starting the second. Otherwise a power cut could leave two current logs.
-        if let Err(error) = current.log.rename_dir(deleted.clone()).and_then(|()| sync(&current.dir)) {
-            return failed(&current, error);
+        if let Err(error) = current.log.rename_dir(deleted_path.clone()).and_then(|()| sync(&current.dir)) {
+            return fail_dir(&current, error);
         }
         let path = future.dir.path().join(at.to_string());
         if let Err(error) = future.log.rename_dir(path).and_then(|()| sync(&future.dir)) {
-            if let Err(error) = current.log.rename_dir(name) {
-                let _ = failed(&current, error);
+            if let Err(error) = current.log.rename_dir(original_path) {
+                let _ = fail_dir(&current, error);
             }
-            return failed(&future, error);
+            return fail_dir(&future, error);
         }
         let (mut logs, mut future_logs) = (self.logs.write(), self.future_logs.write());
         future_logs.remove(at);
         logs.insert(at.clone(), future.clone());
         drop((logs, future_logs));
         self.mark_checkpoints_stale(&future.dir);
-        self.schedule_deletion(deleted, current);
+        self.schedule_deletion(deleted_path, current);
         Ok(future.log)
     }
 

@@ -101,20 +101,20 @@ impl LogManager {
     pub fn flush_sealed(&self) {
         let all = self.all_hosted().into_iter().chain(self.all_future_logs());
         let unflushed: Vec<_> = all.filter(|(_, hosted)| hosted.log.has_unflushed_segments()).collect();
-        let of = |dir: &Arc<LogDir>| {
+        let unflushed_in = |dir: &Arc<LogDir>| {
             let logs = unflushed.iter().filter(|(_, hosted)| Arc::ptr_eq(dir, &hosted.dir));
             logs.cloned().collect::<Vec<_>>()
         };
-        let mut by_dir: Vec<_> = self.dirs().map(|dir| (dir, of(dir))).collect();
+        let mut by_dir: Vec<_> = self.dirs().map(|dir| (dir, unflushed_in(dir))).collect();
         by_dir.retain(|(_, logs)| !logs.is_empty());
         let threads = NonZeroUsize::new(by_dir.len()).unwrap_or(NonZeroUsize::MIN);
         host::task::parallel("log-flush", threads, by_dir, |(dir, logs)| {
-            for (at, hosted) in logs {
+            for (partition, hosted) in logs {
                 if !dir.is_online() {
                     return;
                 }
                 if let Err(error) = hosted.log.flush_sealed() {
-                    self.handle_error(&at, &hosted, &error);
+                    self.handle_error(&partition, &hosted, &error);
                 }
             }
         });
@@ -125,9 +125,9 @@ impl LogManager {
     fn for_each_log(&self, work: impl Fn(&crate::log::Log, bool) -> Result<(), StorageError>) {
         let (current, future_logs) = (self.all_hosted(), self.all_future_logs());
         let all = current.iter().map(|it| (it, false)).chain(future_logs.iter().map(|it| (it, true)));
-        for ((at, hosted), is_future) in all.filter(|((_, hosted), _)| hosted.dir.is_online()) {
+        for ((partition, hosted), is_future) in all.filter(|((_, hosted), _)| hosted.dir.is_online()) {
             if let Err(error) = work(&hosted.log, is_future) {
-                self.handle_error(at, hosted, &error);
+                self.handle_error(partition, hosted, &error);
             }
         }
     }

@@ -13,31 +13,31 @@ use crate::log::{Log, OpenError, StorageError};
 impl LogManager {
     /// Deletes the log of a partition, and its future log. Both become unavailable immediately; their files are removed
     /// after `log.segment.delete.delay.ms`. Returns false if there is no log.
-    pub fn delete(&self, at: &TopicPartition) -> Result<bool, CreateError> {
+    pub fn delete(&self, partition: &TopicPartition) -> Result<bool, CreateError> {
         let _lock = self.creation_or_deletion.lock();
         // Forget the partition's preferred log directory, so that it does not apply to a later topic of the same name.
-        self.preferred_dirs.lock().remove(at);
-        self.discard_future_log_locked(at);
-        let Some(hosted) = self.logs.read().get(at).cloned() else { return Ok(self.delete_unopened(at)) };
+        self.preferred_dirs.lock().remove(partition);
+        self.discard_future_log_locked(partition);
+        let Some(hosted) = self.logs.read().get(partition).cloned() else { return Ok(self.delete_unopened(partition)) };
         let Hosted { log, dir } = &hosted;
         if !dir.is_online() {
-            return Err(CreateError::Offline(at.clone()));
+            return Err(CreateError::Offline(partition.clone()));
         }
-        let path = dir.path().join(names::deleted(at));
+        let path = dir.path().join(names::deleted(partition));
         if let Err(error) = log.rename_dir(path.clone()) {
             dir.fail(&error);
             self.take_logs_offline(dir);
             return Err(OpenError::from(error).into());
         }
-        self.logs.write().remove(at);
+        self.logs.write().remove(partition);
         self.schedule_deletion(path, hosted);
         Ok(true)
     }
 
     /// Deletes the files of a log that could not be opened; returns false if there are none.
-    fn delete_unopened(&self, at: &TopicPartition) -> bool {
-        let Some(Unopened { path, dir }) = self.unopened.lock().remove(at) else { return false };
-        let to = dir.path().join(names::deleted(at));
+    fn delete_unopened(&self, partition: &TopicPartition) -> bool {
+        let Some(Unopened { path, dir }) = self.unopened.lock().remove(partition) else { return false };
+        let to = dir.path().join(names::deleted(partition));
         if dir.is_online() && dir.watch(host::fs::rename(&path, &to)).is_ok() {
             self.schedule_path_deletion(to, None, dir);
         }
@@ -72,13 +72,13 @@ impl LogManager {
             let dir = &directory.dir;
             // The marker makes the next startup skip recovery, so it is written only if all logs and checkpoints are
             // flushed.
-            let done = dir.is_online()
+            let marked_clean = dir.is_online()
                 && directory.loaded.load(Ordering::Acquire)
                 && self.write_checkpoints(dir)
                 && !self.needs_recovery(directory)
                 && dir.watch(dirs::mark_clean_shutdown(dir.path(), epoch)).is_ok();
-            if !done {
-                tracing::warn!(dir = %dir.path().display(), "unclean shutdown: log recovery will run at startup");
+            if !marked_clean {
+                tracing::warn!(dir = %dir.path().display(), "unclean shutdown: the next startup will recover logs");
             }
             directory.lock.lock().take();
         }

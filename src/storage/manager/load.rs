@@ -117,8 +117,8 @@ impl LogManager {
             }
         });
         let (mut logs, mut future_logs) = (BTreeMap::new(), Vec::new());
-        for one in opened {
-            match one? {
+        for result in opened {
+            match result? {
                 None => {}
                 Some((at, true, hosted)) => future_logs.push((at, hosted)),
                 Some((at, false, hosted)) => {
@@ -175,8 +175,8 @@ impl LogManager {
     }
 
     /// Decides which future logs resume copying. A future log without a current one becomes the current log:
-    /// either the replacement was interrupted, or the future log is the only copy left. It is not promoted if the
-    /// current log is corrupt or may be in an offline directory.
+    /// either a move was interrupted while swapping the two logs, or the future log is the only copy left. It is not
+    /// promoted if the current log is corrupt or may be in an offline directory.
     fn resolve_future_logs(
         &self,
         logs: &mut BTreeMap<TopicPartition, Hosted>,
@@ -230,7 +230,7 @@ impl LogManager {
         }
     }
 
-    /// Takes the directory of a log offline after a disk failure. The other directories continue to load.
+    /// Takes the job's log directory offline after a disk failure. The other directories continue to load.
     fn fail_dir<T>(job: &Job<'_>, error: &std::io::Error) -> Result<Option<T>, LoadError> {
         job.directory.dir.fail(error);
         Ok(None)
@@ -289,15 +289,15 @@ impl CheckpointOffsets {
 }
 
 fn open(job: &Job<'_>, config: LogConfig, topic_id: Option<TopicId>, now: Timestamp) -> Result<Log, OpenError> {
-    let of = |offsets: &Offsets| offsets.get(&job.at).copied().unwrap_or(Offset(0));
+    let offset_in = |offsets: &Offsets| offsets.get(&job.at).copied().unwrap_or(Offset(0));
     let options = OpenOptions {
         dir: job.path.clone(),
         topic_id,
         config,
         clean: job.directory.clean.is_some(),
-        recovery_point: of(&job.offsets.recovery),
-        log_start: of(&job.offsets.start),
-        high_watermark: of(&job.offsets.high_watermark),
+        recovery_point: offset_in(&job.offsets.recovery),
+        log_start: offset_in(&job.offsets.start),
+        high_watermark: offset_in(&job.offsets.high_watermark),
         cleaner_checkpoint: job.offsets.cleaned.get(&job.at).copied(),
         checkpoints: Some((job.directory.checkpoints.clone(), job.at.clone())),
     };

@@ -56,8 +56,8 @@ pub(super) fn stray(at: &TopicPartition) -> String {
     unique(at, STRAY)
 }
 
-/// Returns a directory name for a future log. The topic name cannot be shortened, so the result may be too long: see
-/// [`is_too_long_to_move`].
+/// Returns a directory name for a future log. The topic name is never shortened, because `parse` must recover it. The
+/// result may therefore be too long: see [`is_too_long_to_move`].
 pub(super) fn future_log(at: &TopicPartition) -> String {
     format!("{at}.{}{FUTURE}", host::random::uuid().0.simple())
 }
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn directory_names_are_parsed() {
         let current = |topic: &str, index| DirKind::Current(TopicPartition::new(topic, index));
-        for (name, held) in [
+        for (name, expected) in [
             ("foo-0", current("foo", 0)),
             ("a-b.c_d-12", current("a-b.c_d", 12)),
             ("my-delete-3", current("my-delete", 3)),
@@ -96,7 +96,7 @@ mod tests {
             ("foo-+1", DirKind::Foreign),
             ("-0", DirKind::Foreign),
         ] {
-            assert_eq!(parse(name), held, "{name}");
+            assert_eq!(parse(name), expected, "{name}");
         }
     }
 

@@ -23,7 +23,7 @@ pub enum LogManagerError {
     #[error("{path}: {error}", path = .0.display(), error = .1)]
     MetaProperties(PathBuf, MetaPropertiesError),
     /// No directory is formatted.
-    #[error("none of the log directories is formatted: run `ottla format` first ({0})")]
+    #[error("none of the log directories ({0}) is formatted: run `ottla format` first")]
     NotFormatted(String),
     /// A directory belongs to another node.
     #[error("{} belongs to node {found}, not to node {expected}: use its node.id or another directory", .dir.display())]
@@ -48,7 +48,7 @@ pub enum LogManagerError {
     /// Two directories have the same id: one is a link to the other, or a copy.
     #[error("{} is the same directory as {}, or a copy of it", .0.display(), .1.display())]
     Same(PathBuf, PathBuf),
-    /// All directories have failed.
+    /// No directory is usable: at least one has failed, and those that have not are unformatted.
     #[error("none of the log directories can be used; the first error is: {0}")]
     AllFailed(String),
 }
@@ -144,24 +144,24 @@ fn common_cluster_id<'a>(
 }
 
 fn directory(
-    one: LockedDir,
+    locked: LockedDir,
     config: &LogManagerConfig,
     cluster: &ClusterId,
     now: Timestamp,
 ) -> Result<Directory, LogManagerError> {
-    let known = one.meta.as_ref().and_then(|meta| meta.directory_id);
-    let id = known.unwrap_or_else(host::random::uuid);
-    let dir = LogDir::new(one.path.clone(), id);
-    if known.is_none() {
+    let stored_id = locked.meta.as_ref().and_then(|meta| meta.directory_id);
+    let id = stored_id.unwrap_or_else(host::random::uuid);
+    let dir = LogDir::new(locked.path.clone(), id);
+    if stored_id.is_none() {
         let meta = MetaProperties { cluster_id: cluster.clone(), node_id: config.node_id, directory_id: Some(id) };
-        if dir.watch(meta.write(&one.path, now)).is_ok() {
-            tracing::info!(dir = %one.path.display(), %id, "formatted a new log directory");
+        if dir.watch(meta.write(&locked.path, now)).is_ok() {
+            tracing::info!(dir = %locked.path.display(), %id, "formatted a new log directory");
         }
     }
-    let clean = dir.watch(dirs::read_clean_shutdown(&one.path)).ok().flatten();
+    let clean = dir.watch(dirs::read_clean_shutdown(&locked.path)).ok().flatten();
     let (loaded, changed, cleaner_checkpoint_stale, checkpoints_stale) = Default::default();
     let checkpoints = DirCheckpoints::new(dir.path().to_owned()).into();
-    let lock = Mutex::new(Some(one.lock));
+    let lock = Mutex::new(Some(locked.lock));
     Ok(Directory { dir, lock, clean, loaded, changed, cleaner_checkpoint_stale, checkpoints_stale, checkpoints })
 }
 

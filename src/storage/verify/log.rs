@@ -25,12 +25,12 @@ struct Position {
 pub(super) fn check(dir: &Path) -> io::Result<(LogCheck, Offset)> {
     let mut check = LogCheck::default();
     let entries = host::fs::list_dir(dir)?;
-    let logs = |entry: &DirEntryInfo| match parse_file_name(&entry.name) {
+    let as_segment = |entry: &DirEntryInfo| match parse_file_name(&entry.name) {
         Some((base, "log")) => Some((base, entry.path.clone(), entry.len)),
         _ => None,
     };
     // No need to sort the segments: `list_dir` sorts by name, and therefore by base offset.
-    let segments: Vec<_> = entries.iter().filter_map(logs).collect();
+    let segments: Vec<_> = entries.iter().filter_map(as_segment).collect();
     let mut at = Position { next: segments.first().map_or(Offset(0), |(base, ..)| *base), epoch: LeaderEpoch(-1) };
     for (number, (base, path, len)) in segments.iter().enumerate() {
         if *base < at.next {
@@ -58,7 +58,7 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
     let index_path = path.with_extension("index");
     let index = if_there(inspect::offset_index(&index_path, base))?;
     let mut entries = index.iter().peekable();
-    let (mut wrong_entry, mut expected) = (None, None::<(Offset, u64)>);
+    let (mut wrong_entry, mut pending_entry) = (None, None::<(Offset, u64)>);
     let visit = |position: u64, batch: Batch<'_>| {
         let first = batch.base_offset();
         if let Err(error) = batch.check_crc() {
@@ -70,18 +70,19 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
             problems.push(problem(path, message));
         }
         if batch.leader_epoch() < at.epoch {
-            let message = format!("the leader epoch at offset {first} is {}, after {}", batch.leader_epoch(), at.epoch);
+            let message =
+                format!("the leader epoch at offset {first} is {}, down from {}", batch.leader_epoch(), at.epoch);
             problems.push(problem(path, message));
         }
-        while let Some((offset, of_entry)) = entries.next_if(|(_, of_entry)| *of_entry <= position) {
-            match *of_entry == position && *offset >= batch.last_offset() {
-                true => expected = Some((*offset, *of_entry)),
-                false => drop(wrong_entry.get_or_insert((*offset, *of_entry))),
+        while let Some((offset, entry_position)) = entries.next_if(|(_, entry_position)| *entry_position <= position) {
+            match *entry_position == position && *offset >= batch.last_offset() {
+                true => pending_entry = Some((*offset, *entry_position)),
+                false => drop(wrong_entry.get_or_insert((*offset, *entry_position))),
             }
         }
         // Before 4.0, Apache Kafka indexed a multi-batch append by its last offset and the position of its first batch.
         // So check an index entry's offset only on reaching the batch that contains that offset.
-        if let Some(entry) = expected.take_if(|(offset, _)| *offset <= batch.last_offset())
+        if let Some(entry) = pending_entry.take_if(|(offset, _)| *offset <= batch.last_offset())
             && entry.0 != batch.last_offset()
         {
             wrong_entry.get_or_insert(entry);
@@ -94,7 +95,7 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
         let repair = if is_last { "; the broker will truncate the log there at startup" } else { "" };
         problems.push(problem(path, format!("no batch at position {end}: {error}{repair}")));
     }
-    if let Some((offset, position)) = wrong_entry.or(expected).or_else(|| entries.next().copied()) {
+    if let Some((offset, position)) = wrong_entry.or(pending_entry).or_else(|| entries.next().copied()) {
         let message = format!("no batch with the last offset {offset} is at position {position}");
         problems.push(problem(&index_path, message));
     }

@@ -56,7 +56,7 @@ fn damaged_files_are_reported() {
 }
 
 #[test]
-fn checkpoints_beyond_the_end_are_reported() {
+fn checkpoints_beyond_the_log_end_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = write(&dir);
     let offsets = Offsets::from([(TopicPartition::new("orders", 0), Offset(51))]);

@@ -23,10 +23,10 @@ const DELTA: u64 = 1;
 /// The name and labels of a metric.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Series {
-    /// The name in Prometheus.
+    /// The name, sanitized for Prometheus.
     pub(super) name: String,
     pub(super) kind: Kind,
-    /// The labels in Prometheus.
+    /// The labels, with their names sanitized for Prometheus.
     pub(super) labels: Vec<(String, String)>,
 }
 
@@ -167,7 +167,7 @@ enum Value<'a> {
     Bytes(&'a [u8]),
 }
 
-/// Calls `visit` for each message nested in field `number` of `message`. Returns `None` on malformed input.
+/// Calls `visit` for each nested message that has this field number. Returns `None` on malformed input.
 fn for_each_message<'a>(message: &'a [u8], number: u64, mut visit: impl FnMut(&'a [u8]) -> Option<()>) -> Option<()> {
     for_each_field(message, |field| match field {
         (found, Value::Bytes(inner)) if found == number => visit(inner),

@@ -54,9 +54,9 @@ impl Subscription {
     }
 
     /// Returns true if the subscription matches this client.
-    pub(super) fn matches(&self, id: Uuid, client: &ClientInfo) -> bool {
+    pub(super) fn matches(&self, instance_id: Uuid, client: &ClientInfo) -> bool {
         self.patterns.iter().all(|(name, _, pattern)| match name.as_str() {
-            "client_instance_id" => pattern.is_match(&id.to_string()),
+            "client_instance_id" => pattern.is_match(&instance_id.to_string()),
             "client_id" => pattern.is_match(&client.client_id),
             "client_software_name" => pattern.is_match(&client.software_name),
             "client_software_version" => pattern.is_match(&client.software_version),

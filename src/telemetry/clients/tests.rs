@@ -19,7 +19,7 @@ fn push<'a>(subscription: &ClientSubscription, metrics: &'a [u8]) -> Push<'a> {
     Push { subscription_id: subscription.id, is_terminating: false, compression: 0, metrics, max_bytes: 1 << 20 }
 }
 
-/// Returns a Protobuf field with a string or a message.
+/// Encodes a length-delimited Protobuf field: a string or a nested message.
 fn field(number: u8, content: &[u8]) -> Vec<u8> {
     let mut field = vec![number << 3 | 2];
     let mut len = content.len();
@@ -49,8 +49,8 @@ fn metrics() -> Vec<u8> {
     let latency = [name, field(5, &field(1, &point(2.5, &["node.id", ""])))].concat();
     // Build an OTLP `Sum`. The four trailing bytes set delta temporality (field 2) and `is_monotonic` (field 3).
     let sum = [field(1, &point(10.0, &["node.id"])), vec![2 << 3, 1, 3 << 3, 1]].concat();
-    let errors = [field(1, b"process.open.fds"), field(7, &sum)].concat();
-    payload(&[field(2, &latency), field(2, &errors)].concat())
+    let open_fds = [field(1, b"process.open.fds"), field(7, &sum)].concat();
+    payload(&[field(2, &latency), field(2, &open_fds)].concat())
 }
 
 #[test]

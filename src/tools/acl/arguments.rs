@@ -92,7 +92,7 @@ impl AddArgs {
         }
         let mut resources = self.resources.resources();
         if resources.is_empty() {
-            return Err("name a resource, such as --topic".to_owned());
+            return Err("specify a resource, for example with --topic".to_owned());
         }
         if self.idempotent && !self.resources.cluster {
             resources.push((ResourceType::Cluster, CLUSTER));
@@ -126,8 +126,8 @@ impl AddArgs {
     fn operations(&self, resource: ResourceType) -> Result<Vec<AclOperation>, String> {
         use AclOperation::*;
         if !self.producer && !self.consumer {
-            let unknown = self.operation.iter().find(|it| **it != All && !resource.operations().contains(it));
-            return match unknown {
+            let unsupported = self.operation.iter().find(|it| **it != All && !resource.operations().contains(it));
+            return match unsupported {
                 Some(operation) => Err(format!("{} has no operation {}", resource.name(), operation.name())),
                 None if self.operation.is_empty() => Ok(vec![All]),
                 None => Ok(self.operation.clone()),
@@ -196,11 +196,11 @@ impl FilterArgs {
         }
         let mut filters = Vec::new();
         for (resource_type, resource_name) in resources {
-            let all = if resource_name.is_some() { default } else { PatternType::Any };
+            let fallback = if resource_name.is_some() { default } else { PatternType::Any };
             filters.extend(principals.iter().map(|principal| AclFilter {
                 resource_type,
                 resource_name: resource_name.clone(),
-                pattern_type: self.resource_pattern_type.unwrap_or(all),
+                pattern_type: self.resource_pattern_type.unwrap_or(fallback),
                 principal: principal.clone(),
                 host: None,
                 operation: self.operation.unwrap_or(AclOperation::Any),
@@ -216,9 +216,9 @@ impl FilterArgs {
 /// # Errors
 /// There is no such operation.
 pub fn operation(text: &str) -> Result<AclOperation, String> {
-    let plain = |text: &str| text.replace(['_', '-'], "").to_lowercase();
+    let normalize = |text: &str| text.replace(['_', '-'], "").to_lowercase();
     let mut known = AclOperation::ALL.iter().filter(|it| it.is_concrete());
-    let found = known.find(|it| plain(it.name()) == plain(text)).copied();
+    let found = known.find(|it| normalize(it.name()) == normalize(text)).copied();
     found.ok_or_else(|| "there is no such operation; examples are Read, Write, Describe and All".to_owned())
 }
 

@@ -39,14 +39,14 @@ fn node_settings(client: Settings) -> Result<Settings, String> {
     }
     let mechanism = client.get("sasl.mechanism").map_or("GSSAPI", String::as_str).to_owned();
     let mut node = preset::single_node();
-    let own = [
+    let overrides = [
         ("listeners", format!("{LISTENER}://127.0.0.1:0,CONTROLLER://127.0.0.1:0")),
         ("listener.security.protocol.map", format!("{LISTENER}:{protocol},CONTROLLER:PLAINTEXT")),
         ("inter.broker.listener.name", LISTENER.to_owned()),
         ("sasl.mechanism.inter.broker.protocol", mechanism.clone()),
         ("sasl.enabled.mechanisms", mechanism.clone()),
     ];
-    node.extend(own.map(|(key, value)| (key.to_owned(), value)));
+    node.extend(overrides.map(|(key, value)| (key.to_owned(), value)));
     let prefix = format!("listener.name.{}.{}", LISTENER.to_lowercase(), mechanism.to_lowercase());
     for (key, value) in client {
         match key.as_str() {

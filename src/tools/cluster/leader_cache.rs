@@ -1,4 +1,4 @@
-//! Caches the partition leaders from Metadata responses, so that consecutive requests to leaders need only one lookup.
+//! Caches partition leaders, so that consecutive requests to leaders can share one Metadata request.
 
 use std::collections::BTreeMap;
 

@@ -41,7 +41,7 @@ pub struct ChangeArgs {
     /// The level of a feature other than the metadata version; 0 disables it. May be repeated.
     #[arg(long, short, value_name = "NAME=LEVEL", value_parser = options::key_value)]
     feature: Vec<(String, String)>,
-    /// Sets all features to their default levels in this Apache Kafka release, such as 4.1.
+    /// Sets all features to their default levels in the given Apache Kafka release, such as 4.1.
     #[arg(long, value_name = "VERSION", value_parser = metadata_version, conflicts_with_all = ["metadata", "feature"])]
     release_version: Option<MetadataVersion>,
     /// Only checks whether the levels could be changed.
@@ -170,11 +170,11 @@ fn level_name(feature: &str, level: i16) -> String {
 /// (`MetadataVersion.fromVersionString`).
 fn metadata_version(text: &str) -> Result<MetadataVersion, String> {
     let supported = Feature::named(MetadataVersion::FEATURE).ok_or("metadata.version is not supported")?;
-    let is_meant = |version: &MetadataVersion| {
+    let matches_text = |version: &MetadataVersion| {
         let name = version.name().unwrap_or_default();
         name == text || name.split_once("-IV").is_some_and(|(release, _)| release == text)
     };
-    let found = (supported.min..=supported.max).rev().map(MetadataVersion).find(is_meant);
+    let found = (supported.min..=supported.max).rev().map(MetadataVersion).find(matches_text);
     found.ok_or_else(|| {
         let (min, max) = (MetadataVersion(supported.min), MetadataVersion(supported.max));
         format!("it must be a version from {min} to {max}")

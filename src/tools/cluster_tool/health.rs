@@ -116,13 +116,13 @@ fn quorum_problems(quorum: &quorum::Quorum) -> Vec<Problem> {
         return vec![problem("quorum", "no controller is active", START_VOTERS)];
     }
     let voters = quorum.nodes.iter().filter(|node| node.role == Role::Follower);
-    let late = voters.filter(|voter| voter.lag_ms.is_none_or(|lag| lag > MAX_VOTER_LAG_MS));
+    let lagging = voters.filter(|voter| voter.lag_ms.is_none_or(|lag| lag > MAX_VOTER_LAG_MS));
     let problem = |voter: &quorum::QuorumNode| {
         let message = match voter.lag_ms {
             Some(lag_ms) => format!("is {} records behind, and was last caught up {} s ago", voter.lag, lag_ms / 1000),
-            None => "has not caught up since the active controller started".to_owned(),
+            None => "has not caught up since the active controller was elected".to_owned(),
         };
         problem(format!("controller {}", voter.id), message, "start it, or check its log and its connection")
     };
-    late.map(problem).collect()
+    lagging.map(problem).collect()
 }

@@ -79,12 +79,12 @@ pub async fn read(cluster: &mut Cluster) -> Result<Quorum, ToolError> {
     let partition = partition.ok_or_else(|| ToolError::Connection("the response has no partition".into()))?;
     error::check(partition.error_code, partition.error_message.as_deref())?;
     let leader = partition.current_voters.iter().find(|voter| voter.replica_id == partition.leader_id);
-    let (end, now) = leader.map_or((-1, -1), |leader| (leader.log_end_offset, leader.last_caught_up_timestamp));
+    let (leader_end, now) = leader.map_or((-1, -1), |leader| (leader.log_end_offset, leader.last_caught_up_timestamp));
     let node = |replica: &ReplicaState, role: Role| QuorumNode {
         id: replica.replica_id.0,
         role: if replica.replica_id == partition.leader_id { Role::Leader } else { role },
         log_end_offset: replica.log_end_offset,
-        lag: end - replica.log_end_offset,
+        lag: leader_end - replica.log_end_offset,
         lag_ms: (replica.last_caught_up_timestamp >= 0).then_some(now - replica.last_caught_up_timestamp),
     };
     let voters = partition.current_voters.iter().map(|voter| node(voter, Role::Follower));

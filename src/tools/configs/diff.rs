@@ -47,7 +47,7 @@ pub struct ComparedConfig {
     pub is_sensitive: bool,
 }
 
-/// Returns the configurations of a resource with their defaults, sorted by key.
+/// Returns the configs of a resource with their defaults, sorted by key.
 ///
 /// # Errors
 /// The resource does not exist, or the client may not describe it.
@@ -87,7 +87,7 @@ pub async fn diff(cluster: &mut Cluster, resources: &[Resource]) -> Result<Repor
             let (left, right) = (sides.next().unwrap_or_default(), sides.next().unwrap_or_default());
             ([one.to_string(), other.to_string()], left, right)
         }
-        _ => return Err(ToolError::Usage("name one resource, or two of the same type".to_owned())),
+        _ => return Err(ToolError::Usage("specify one resource, or two of the same type".to_owned())),
     };
     let differences = differences(&left, &right);
     let mut table = Table::new(["KEY", &names[0], &names[1]]);
@@ -100,9 +100,9 @@ pub async fn diff(cluster: &mut Cluster, resources: &[Resource]) -> Result<Repor
 
 fn values(
     configs: &[DescribeConfigsResourceResult],
-    of: impl Fn(&DescribeConfigsResourceResult) -> Option<String>,
+    value_of: impl Fn(&DescribeConfigsResourceResult) -> Option<String>,
 ) -> Values {
-    configs.iter().map(|config| (config.name.to_string(), of(config))).collect()
+    configs.iter().map(|config| (config.name.to_string(), value_of(config))).collect()
 }
 
 fn value(config: &DescribeConfigsResourceResult) -> Option<String> {
@@ -135,8 +135,10 @@ fn differences(left: &Values, right: &Values) -> Vec<Difference> {
     let mut keys: Vec<&String> = left.keys().chain(right.keys()).collect();
     keys.sort_unstable();
     keys.dedup();
-    let of = |side: &Values, key: &String| side.get(key).cloned().flatten();
-    let all = keys.into_iter().map(|key| Difference { key: key.clone(), values: [of(left, key), of(right, key)] });
+    let value_of = |side: &Values, key: &String| side.get(key).cloned().flatten();
+    let all = keys
+        .into_iter()
+        .map(|key| Difference { key: key.clone(), values: [value_of(left, key), value_of(right, key)] });
     all.filter(|difference| difference.values[0] != difference.values[1]).collect()
 }
 

@@ -113,9 +113,9 @@ async fn read(
     ignored_errors: &[i16],
 ) -> Result<Vec<Vec<DescribeConfigsResourceResult>>, ToolError> {
     let mut described = Vec::with_capacity(resources.len());
-    let is_same_request =
+    let can_share_request =
         |a: &Resource, b: &Resource| a.broker_id().ok() == Some(None) && b.broker_id().ok() == Some(None);
-    for group in resources.chunk_by(is_same_request).flat_map(|group| group.chunks(RESOURCES_PER_REQUEST)) {
+    for batch in resources.chunk_by(can_share_request).flat_map(|batch| batch.chunks(RESOURCES_PER_REQUEST)) {
         let resource = |resource: &Resource| {
             DescribeConfigsResource::default()
                 .with_resource_type(resource.kind as i8)
@@ -123,18 +123,18 @@ async fn read(
                 .with_configuration_keys(keys.map(|keys| keys.iter().map(|key| string(key)).collect()))
         };
         let request = DescribeConfigsRequest::default()
-            .with_resources(group.iter().map(resource).collect())
+            .with_resources(batch.iter().map(resource).collect())
             .with_include_synonyms(true);
-        let broker = group.first().map(Resource::broker_id).transpose()?.flatten();
+        let broker = batch.first().map(Resource::broker_id).transpose()?.flatten();
         let response = match broker {
             Some(id) => cluster.call_broker(id, &request).await?,
             None => cluster.call(&request).await?,
         };
-        for resource in group {
-            let is_it = |result: &&DescribeConfigsResult| {
+        for resource in batch {
+            let is_for_resource = |result: &&DescribeConfigsResult| {
                 result.resource_type == resource.kind as i8 && *result.resource_name == *resource.name
             };
-            let result = response.results.iter().find(is_it);
+            let result = response.results.iter().find(is_for_resource);
             let result = result.ok_or_else(|| ToolError::Connection(format!("the response lacks {resource}")))?;
             if !ignored_errors.contains(&result.error_code) {
                 error::check(result.error_code, result.error_message.as_deref())?;

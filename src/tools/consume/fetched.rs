@@ -14,7 +14,7 @@ use crate::error::ToolError;
 /// The maximum decompressed size of a batch.
 const MAX_BATCH_BYTES: usize = 1 << 30;
 
-/// Records of a partition that were fetched and not printed yet.
+/// Records of a partition that were fetched but not yet printed.
 #[derive(Debug)]
 pub struct Fetched {
     pub partition: TopicPartition,
@@ -26,7 +26,7 @@ pub struct Fetched {
 }
 
 impl Fetched {
-    /// Calls `visit` for each record, skipping transaction markers and records of aborted transactions.
+    /// Calls `visit` for each record in `range`, skipping transaction markers and records of aborted transactions.
     ///
     /// # Errors
     /// The records are corrupt.
@@ -42,7 +42,7 @@ impl Fetched {
             if aborted.contains(&batch) || batch.is_control() {
                 continue;
             }
-            let print = |record: model::batch::Record<'_>| {
+            let visit_in_range = |record: model::batch::Record<'_>| {
                 let offset = batch.base_offset().0 + i64::from(record.offset_delta);
                 if range.contains(&offset) {
                     let timestamp = match batch.timestamp_type() {
@@ -54,7 +54,7 @@ impl Fetched {
                 }
                 Ok::<(), BatchError>(())
             };
-            let visited = batch.check_crc().and_then(|()| for_each_record(&batch, MAX_BATCH_BYTES, print));
+            let visited = batch.check_crc().and_then(|()| for_each_record(&batch, MAX_BATCH_BYTES, visit_in_range));
             visited.map_err(|error| damaged(&partition, error))?;
         }
         Ok(())

@@ -70,7 +70,7 @@ pub enum Progress {
 struct Event(i32, Connection, Result<FetchResponse, ToolError>);
 
 impl Fetcher {
-    /// Fetches from the offsets in `starts` up to those in `ends`.
+    /// Creates a fetcher that reads from the offsets in `starts` up to those in `ends`.
     pub fn new(
         cluster: Cluster,
         starts: BTreeMap<TopicPartition, i64>,
@@ -107,7 +107,7 @@ impl Fetcher {
         self.partitions.retain(|partition, _| is_needed(partition));
     }
 
-    /// Returns the cluster, for other requests.
+    /// Stops fetching and returns the cluster, for other requests.
     pub fn into_cluster(self) -> Cluster {
         self.cluster
     }
@@ -137,7 +137,7 @@ impl Fetcher {
     /// Waits for the next response and calls `visit` for its records.
     ///
     /// # Errors
-    /// The client may not read a partition, its records are corrupt, or its fetches have failed for two minutes.
+    /// The client is not authorized, records are corrupt, or the fetches of a partition have failed for two minutes.
     pub async fn next(&mut self, mut visit: impl FnMut(ConsumedRecord<'_>)) -> Result<Progress, ToolError> {
         if self.partitions.is_empty() {
             return Ok(Progress::Ended);
@@ -297,9 +297,9 @@ impl Fetcher {
             }
             // Compaction may have removed the last records before `end_offset`. So if the response is empty even though
             // the log is readable up to that offset, treat the partition as fully read.
-            let visible = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
-            if is_empty && partition.end_offset.is_some_and(|end| end <= visible) {
-                partition.next_offset = visible;
+            let readable_end = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
+            if is_empty && partition.end_offset.is_some_and(|end| end <= readable_end) {
+                partition.next_offset = readable_end;
             }
             let end = partition.end_offset.unwrap_or(i64::MAX);
             if partition.has_ended() {
@@ -331,8 +331,8 @@ impl Fetcher {
             bounds.extend(offsets.into_values().collect::<Result<Vec<_>, _>>()?);
         }
         let is_beyond = |partition: &Partition| bounds.last().is_some_and(|end| partition.next_offset > *end);
-        let restarts = self.partitions.get(key).is_some_and(is_beyond);
-        if restarts {
+        let is_too_high = self.partitions.get(key).is_some_and(is_beyond);
+        if is_too_high {
             let at =
                 self.restart.resolve(&mut self.cluster, &BTreeSet::from([key.clone()]), self.is_read_committed).await?;
             if let (Some(partition), Some(at)) = (self.partitions.get_mut(key), at.get(key)) {

@@ -139,8 +139,8 @@ impl Format {
                 Part::Key => out.extend_from_slice(record.record.key.unwrap_or(b"null")),
                 Part::Value => out.extend_from_slice(record.record.value.unwrap_or(b"null")),
                 Part::Headers => {
-                    for (at, header) in record.record.headers.iter().enumerate() {
-                        let comma: &[u8] = if at == 0 { b"" } else { b"," };
+                    for (index, header) in record.record.headers.iter().enumerate() {
+                        let comma: &[u8] = if index == 0 { b"" } else { b"," };
                         out.extend([comma, header.key, b":", header.value.unwrap_or(b"null")].concat());
                     }
                 }

@@ -26,7 +26,7 @@ pub use membership::Membership;
 
 /// Time between commits, in milliseconds (`auto.commit.interval.ms`).
 const COMMIT_INTERVAL_MS: u64 = 5_000;
-/// The retry timeout for looking up the start offsets of newly assigned partitions.
+/// How long to retry looking up where to start in newly assigned partitions.
 const RETRY_TIMEOUT_MS: u64 = 120_000;
 
 /// A consumer in a group.
@@ -37,7 +37,7 @@ pub struct GroupConsumer {
     /// The start position for partitions without a committed offset.
     from: Position,
     is_read_committed: bool,
-    /// The number of times this member had been fenced as of its last assignment (`Assignment::term`). A change means
+    /// The `Assignment::term` of the last assignment. It grows each time the member is fenced. A change means
     /// that the member lost its partitions, so `positions` must not be committed.
     term: u32,
     /// The offset of the next record to print, for each partition that this member owns.
@@ -63,18 +63,18 @@ impl GroupConsumer {
         }
     }
 
-    /// Runs until `left` records have been printed, stdout is closed, or a signal arrives. Then commits the offsets and
-    /// leaves the group. A signal during this cleanup aborts it.
+    /// Runs until `max_records` records have been printed, stdout is closed, or a signal arrives. Then commits the
+    /// offsets and leaves the group. A signal during this cleanup aborts it.
     ///
     /// # Errors
     /// The group or a partition cannot be read, or the last offsets cannot be committed.
-    pub async fn run(mut self, left: u64, format: &Format) -> Result<Report, ToolError> {
+    pub async fn run(mut self, max_records: u64, format: &Format) -> Result<Report, ToolError> {
         let mut stop =
             Stop::listen().map_err(|error| ToolError::Usage(format!("cannot install signal handlers: {error}")))?;
         let consumed = tokio::select! {
             biased;
             _ = stop.requested() => Ok(()),
-            consumed = self.consume(left, format) => consumed,
+            consumed = self.consume(max_records, format) => consumed,
         };
         let left = tokio::select! {
             biased;
@@ -85,15 +85,15 @@ impl GroupConsumer {
     }
 
     /// Prints records. Cancel safe: a record counts as read only after it was printed.
-    async fn consume(&mut self, mut left: u64, format: &Format) -> Result<(), ToolError> {
+    async fn consume(&mut self, mut remaining: u64, format: &Format) -> Result<(), ToolError> {
         let mut out = Vec::new();
-        while left > 0 {
-            let mut last = Vec::new();
+        while remaining > 0 {
+            let mut next_offsets = Vec::new();
             let visit = |record: ConsumedRecord<'_>| {
-                if left > 0 {
-                    left -= 1;
+                if remaining > 0 {
+                    remaining -= 1;
                     format.write(record, &mut out);
-                    advance(&mut last, &record);
+                    advance(&mut next_offsets, &record);
                 }
             };
             tokio::select! {
@@ -110,10 +110,10 @@ impl GroupConsumer {
             out.clear();
             // Prefer the fetcher's positions, because they advance past transaction markers. Once `--max-messages` is
             // reached, the fetcher may be ahead of the output, so advance only past the printed records.
-            if left > 0 {
+            if remaining > 0 {
                 self.positions = self.fetcher.positions()
             } else {
-                self.positions.extend(last)
+                self.positions.extend(next_offsets)
             }
             if self.committed_at.elapsed_ms() >= COMMIT_INTERVAL_MS {
                 self.commit().await?;
@@ -134,7 +134,7 @@ impl GroupConsumer {
         self.positions.retain(|partition, _| assignment.partitions.contains(partition));
         let mut new = assignment.partitions.clone();
         new.retain(|partition| !self.positions.contains_key(partition));
-        let failing_since = monotonic();
+        let started_at = monotonic();
         while !new.is_empty() {
             match self.starts(&new).await {
                 Ok(starts) => {
@@ -142,7 +142,7 @@ impl GroupConsumer {
                     new.clear();
                 }
                 // Retry transient errors, such as a leader election or a pending transactional offset commit.
-                Err(error) if error.is_transient() && failing_since.elapsed_ms() < RETRY_TIMEOUT_MS => {
+                Err(error) if error.is_transient() && started_at.elapsed_ms() < RETRY_TIMEOUT_MS => {
                     host::task::sleep(RETRY_INTERVAL).await;
                 }
                 Err(error) => return Err(error),
@@ -180,14 +180,14 @@ impl GroupConsumer {
     }
 }
 
-/// Updates `last`, the list of each partition's next offset, to point past `record`. Records arrive grouped by
+/// Updates the partition's entry in `next_offsets` to point past `record`. Records arrive grouped by
 /// partition, so if the partition already has an entry, it is at the end of the list.
-fn advance(last: &mut Vec<(TopicPartition, i64)>, record: &ConsumedRecord<'_>) {
+fn advance(next_offsets: &mut Vec<(TopicPartition, i64)>, record: &ConsumedRecord<'_>) {
     let next = record.offset + 1;
-    match last.last_mut() {
+    match next_offsets.last_mut() {
         Some((partition, offset)) if *partition.topic == *record.topic && partition.partition.0 == record.partition => {
             *offset = next;
         }
-        _ => last.push((TopicPartition::new(record.topic, record.partition), next)),
+        _ => next_offsets.push((TopicPartition::new(record.topic, record.partition), next)),
     }
 }

@@ -19,7 +19,7 @@ pub enum Position {
     Latest,
     /// This offset.
     Offset(i64),
-    /// This number of offsets before the end.
+    /// The end offset minus this number.
     BeforeEnd(i64),
     /// The first record at or after a time, in milliseconds since the Unix epoch.
     Time(i64),
@@ -68,7 +68,7 @@ impl Position {
         };
         let starts: BTreeMap<TopicPartition, i64> = list(EARLIEST).await?;
         let mut offsets: BTreeMap<TopicPartition, i64> = list(LATEST).await?;
-        let found: BTreeMap<TopicPartition, i64> = match self {
+        let offsets_for_time: BTreeMap<TopicPartition, i64> = match self {
             Self::Time(time) => list(time).await?,
             Self::Ago(ms) => list(now().0 - ms).await?,
             _ => BTreeMap::new(),
@@ -81,7 +81,7 @@ impl Position {
                 Self::Offset(offset) => offset.clamp(start, end.max(start)),
                 Self::BeforeEnd(number) => end.saturating_sub(number).max(start),
                 Self::Time(_) | Self::Ago(_) => {
-                    found.get(partition).copied().filter(|offset| (0..end).contains(offset)).unwrap_or(end)
+                    offsets_for_time.get(partition).copied().filter(|offset| (0..end).contains(offset)).unwrap_or(end)
                 }
             };
         }

@@ -54,7 +54,7 @@ pub struct SearchResult {
     pub continues_before: Option<i64>,
 }
 
-/// A record.
+/// A record that matches a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundRecord {
     /// Its partition.
@@ -137,8 +137,8 @@ pub async fn search(mut cluster: Cluster, search: &Search) -> Result<SearchResul
         window = window.saturating_mul(2);
     }
     let oldest = newest.values().map(|record| record.offset).min().filter(|_| newest.len() >= search.limit);
-    let unread = ends.values().next().copied().filter(|_| ends.len() == 1);
-    found.continues_before = oldest.or(unread);
+    let unread_end = ends.values().next().copied().filter(|_| ends.len() == 1);
+    found.continues_before = oldest.or(unread_end);
     found.records = newest.into_values().rev().collect();
     Ok(found)
 }
@@ -151,17 +151,17 @@ impl Search {
     }
 
     fn copy(&self, record: &ConsumedRecord<'_>) -> FoundRecord {
-        let start = |bytes: &[u8]| Bytes::copy_from_slice(&bytes[..bytes.len().min(self.max_field_bytes)]);
+        let truncate = |bytes: &[u8]| Bytes::copy_from_slice(&bytes[..bytes.len().min(self.max_field_bytes)]);
         let headers = record.record.headers.iter().take(self.max_headers).map(|header| FoundHeader {
             name: String::from_utf8_lossy(&header.key[..header.key.len().min(self.max_field_bytes)]).into_owned(),
-            value: header.value.map(start),
+            value: header.value.map(truncate),
         });
         FoundRecord {
             partition: record.partition,
             offset: record.offset,
             timestamp_ms: record.timestamp,
-            key: record.record.key.map(start),
-            value: record.record.value.map(start),
+            key: record.record.key.map(truncate),
+            value: record.record.value.map(truncate),
             value_bytes: record.record.value.map_or(0, <[u8]>::len),
             headers: headers.collect(),
         }

@@ -100,16 +100,16 @@ pub async fn describe(cluster: &mut Cluster, args: &DescribeArgs) -> Result<Repo
 /// Describes the named groups, or all groups if `names` is empty.
 ///
 /// # Errors
-/// A group does not exist, or the client may not see it.
+/// A group does not exist, or the client is not authorized to describe it.
 pub async fn groups(cluster: &mut Cluster, names: &[String]) -> Result<Vec<DescribedGroup>, ToolError> {
     let listed = list::groups(cluster).await?;
-    let found = |name: &String| {
+    let find = |name: &String| {
         let found = listed.iter().find(|group| group.name == *name).cloned();
         found.ok_or_else(|| ToolError::kafka(ErrorCode::GroupIdNotFound, format!("group {name} does not exist")))
     };
     let requested: Vec<ListedGroup> = match names {
         [] => listed,
-        names => names.iter().map(found).collect::<Result<_, _>>()?,
+        names => names.iter().map(find).collect::<Result<_, _>>()?,
     };
     let mut groups = Vec::new();
     for group in requested {

@@ -76,7 +76,8 @@ pub fn offsets_of(group: OffsetFetchResponseGroup) -> Result<BTreeMap<TopicParti
     Ok(offsets)
 }
 
-/// Commits offsets. `member` is the id and epoch of the committing member; pass `None` for an empty group.
+/// Commits offsets. `member` is the id and epoch of the committing member. Pass `None` to commit as an admin client,
+/// which requires the group to be empty.
 ///
 /// # Errors
 /// The coordinator cannot be reached.
@@ -102,7 +103,7 @@ pub async fn commit(
         let first = response.topics.first().and_then(|topic| topic.partitions.first());
         let code = first.map_or(0, |partition| partition.error_code);
         // `call_coordinator` retries UNKNOWN_TOPIC_OR_PARTITION, in case the topic was just created. A member has
-        // already read from the topic, so here the error means that it was deleted. Return 0 to prevent the retry.
+        // already read from the topic, so the topic must have been deleted. Return 0 to prevent the retry.
         if is_member && code == ErrorCode::UnknownTopicOrPartition.code() { 0 } else { code }
     };
     let (id, epoch) = member.unwrap_or((StrBytes::default(), -1));

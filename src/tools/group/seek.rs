@@ -123,7 +123,7 @@ fn parse_lines(text: &str, group: &str) -> Result<BTreeMap<TopicPartition, i64>,
         let fields: Vec<&str> = line.split(',').map(|field| field.trim().trim_matches('"')).collect();
         let (topic, partition, offset) = match fields.as_slice() {
             [topic, partition, offset] => (topic, partition, offset),
-            [of, topic, partition, offset] if *of == group => (topic, partition, offset),
+            [line_group, topic, partition, offset] if *line_group == group => (topic, partition, offset),
             [_, _, _, _] => continue,
             _ => return Err(invalid()),
         };

@@ -5,7 +5,7 @@ use std::path::Path;
 use model::CLUSTER_METADATA;
 use model::batch::{Batch, ControlRecord, Record};
 
-/// The record format of a segment, which depends on its topic.
+/// The kind of records in a segment, which depends on its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
     Metadata,
@@ -16,7 +16,7 @@ pub enum Content {
 }
 
 impl Content {
-    /// Infers the record format of a file from the name of its directory.
+    /// Infers the kind of records in a file from the name of its directory.
     pub fn of(path: &Path) -> Self {
         let dir = path.parent().and_then(Path::file_name).and_then(|name| name.to_str()).unwrap_or_default();
         match dir.rsplit_once('-').map(|(topic, _)| topic) {
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_directory_determines_the_format() {
+    fn the_directory_determines_the_kind_of_records() {
         let of = |dir: &str| Content::of(&Path::new("/data").join(dir).join("00000000000000000000.log"));
         assert_eq!(of("__cluster_metadata-0"), Content::Metadata);
         assert_eq!(of("__consumer_offsets-49"), Content::Groups);

@@ -43,14 +43,14 @@ pub fn verify(dir: &Path) -> Result<Report, ToolError> {
     let mut verification = Verification { logs: check.logs.len(), bytes: 0, problems: Vec::new() };
     verification.problems.extend(problems.into_iter().map(FileProblem::from));
     let has_terminal = stderr().is_terminal();
-    for (number, log) in check.logs.iter().enumerate() {
+    for (logs_done, log) in check.logs.iter().enumerate() {
         if has_terminal {
-            eprint!("\r\x1b[K{number} of {} logs, {} MiB", check.logs.len(), verification.bytes >> 20);
+            eprint!("\r\x1b[K{logs_done} of {} logs, {} MiB", check.logs.len(), verification.bytes >> 20);
         }
         match check.check(log) {
-            Ok(found) => {
-                verification.bytes += found.bytes;
-                verification.problems.extend(found.problems.into_iter().map(FileProblem::from));
+            Ok(result) => {
+                verification.bytes += result.bytes;
+                verification.problems.extend(result.problems.into_iter().map(FileProblem::from));
             }
             Err(error) => {
                 let (path, message) = (log.display().to_string(), error.to_string());
@@ -62,7 +62,7 @@ pub fn verify(dir: &Path) -> Result<Report, ToolError> {
         eprint!("\r\x1b[K");
     }
     let text = match verification.problems.as_slice() {
-        [] => format!("no problems in {} logs with {} MiB\n", verification.logs, verification.bytes >> 20),
+        [] => format!("no problems in {} logs ({} MiB)\n", verification.logs, verification.bytes >> 20),
         problems => problems.iter().map(|problem| format!("{}: {}\n", problem.path, problem.message)).collect(),
     };
     let has_problems = !verification.problems.is_empty();
@@ -71,7 +71,7 @@ pub fn verify(dir: &Path) -> Result<Report, ToolError> {
 
 /// Returns true if a broker holds the lock on `dir` or on its parent.
 fn is_in_use(dir: &Path) -> bool {
-    let lock = |dir: &Path| File::open_rw(dir.join(LOCK_FILE)).and_then(|file| file.try_lock_exclusive());
+    let try_lock = |dir: &Path| File::open_rw(dir.join(LOCK_FILE)).and_then(|file| file.try_lock_exclusive());
     // On an error (no lock file, or a read-only file system), assume that no broker is running.
-    [Some(dir), dir.parent()].into_iter().flatten().any(|dir| lock(dir).is_ok_and(|is_free| !is_free))
+    [Some(dir), dir.parent()].into_iter().flatten().any(|dir| try_lock(dir).is_ok_and(|acquired| !acquired))
 }

@@ -18,7 +18,7 @@ use crate::report::Report;
 pub struct ElectArgs {
     #[command(flatten)]
     selection: Selection,
-    /// Elects any available replica for partitions without a leader, even one outside the ISR. This may lose records.
+    /// For partitions without a leader, elects any available replica, even one outside the ISR. This may lose records.
     #[arg(long, requires = "topic")]
     unclean: bool,
 }

@@ -93,13 +93,13 @@ async fn wait_for_all(
 pub async fn alter(
     cluster: &mut Cluster,
     plan: &[Move],
-    is_cancelled: bool,
+    should_cancel: bool,
 ) -> Result<BTreeMap<Key, ToolError>, ToolError> {
     let partition = |planned: &Move| {
         let replicas = planned.to.iter().map(|id| BrokerId(*id)).collect();
         ReassignablePartition::default()
             .with_partition_index(planned.partition)
-            .with_replicas((!is_cancelled).then_some(replicas))
+            .with_replicas((!should_cancel).then_some(replicas))
     };
     let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
     for planned in plan {
@@ -129,8 +129,8 @@ pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError>
     let awaited: BTreeSet<Key> = plan.iter().map(key).collect();
     let mut failing_since = None;
     loop {
-        let open = match state::reassignments(cluster).await {
-            Ok(open) => open,
+        let ongoing = match state::reassignments(cluster).await {
+            Ok(ongoing) => ongoing,
             // Keep polling through broker restarts and controller elections.
             Err(error) if error.is_transient() => {
                 let since = *failing_since.get_or_insert_with(monotonic);
@@ -143,7 +143,7 @@ pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError>
             Err(error) => return Err(error),
         };
         failing_since = None;
-        let left = open.keys().filter(|key| awaited.is_empty() || awaited.contains(key)).count();
+        let left = ongoing.keys().filter(|key| awaited.is_empty() || awaited.contains(key)).count();
         if left == 0 {
             progress.end();
             return Ok(());
@@ -159,9 +159,9 @@ async fn overtaken(cluster: &mut Cluster, plan: &[Move]) -> Result<BTreeMap<Key,
     let deadline = monotonic().plus(METADATA_DELAY);
     loop {
         // Read all topics: asking by name would fail if a topic in the plan has been deleted.
-        let present = state::read(cluster, None).await?.into_iter();
+        let current = state::read(cluster, None).await?.into_iter();
         let replicas: BTreeMap<Key, Vec<i32>> =
-            present.map(|it| ((it.topic.clone(), it.partition), it.replicas)).collect();
+            current.map(|it| ((it.topic.clone(), it.partition), it.replicas)).collect();
         let error = |planned: &Move| {
             let found = replicas.get(&key(planned));
             let reason = format!("move cancelled or superseded; replicas: {}", joined(found.into_iter().flatten()));

@@ -32,26 +32,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub async fn start(cluster: &mut Cluster, moves: &[DirMove]) -> BTreeMap<DirMove, ToolError> {
     let mut errors = BTreeMap::new();
     let deadline = monotonic().plus(START_TIMEOUT);
-    let mut open = moves.to_vec();
+    let mut pending = moves.to_vec();
     loop {
-        let mut missing = Vec::new();
-        for wanted in open {
+        let mut to_retry = Vec::new();
+        for wanted in pending {
             match start_one(cluster, &wanted).await {
                 Ok(()) => {}
                 Err(ToolError::Kafka { code, .. })
                     if code == ErrorCode::ReplicaNotAvailable.code() && monotonic() < deadline =>
                 {
-                    missing.push(wanted);
+                    to_retry.push(wanted);
                 }
                 Err(error) => {
                     errors.insert(wanted, error);
                 }
             }
         }
-        if missing.is_empty() {
+        if to_retry.is_empty() {
             return errors;
         }
-        open = missing;
+        pending = to_retry;
         host::task::sleep(POLL_INTERVAL).await;
     }
 }

@@ -21,7 +21,7 @@ pub struct Moves {
     /// The moves between the log directories of a broker.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     log_dirs: Vec<DirMoveReport>,
-    /// The assignment before the move. To roll back, save it to a file for `--reassignment-json-file`.
+    /// The assignment before the move. To roll back, save it and pass the file to `--reassignment-json-file`.
     previous: ReassignmentFile,
 }
 

@@ -61,8 +61,8 @@ pub fn relocate(
             let name = partition.name();
             return Err(format!("{name} needs {count} brokers for its replicas, but there are {usable}"));
         }
-        // Remove excess replicas: first those on drained brokers, then those on brokers that are down. After that,
-        // prefer those that share a rack. Remove from the end of the list, so that the preferred leader stays.
+        // Remove excess replicas: first those on drained brokers, then those on brokers that are down, then those
+        // that share a rack. Remove from the end of the list, so that the preferred leader stays.
         while to.len() > count {
             let excess = to.iter().rposition(|id| drained.contains(id));
             let excess = excess.or_else(|| to.iter().rposition(|id| !brokers.contains_key(id)));
@@ -96,8 +96,8 @@ pub fn spread(
     replication_factor: Option<usize>,
 ) -> Result<Plan, String> {
     let used = partitions.iter().flat_map(PartitionState::target);
-    let others: BTreeSet<i32> = used.filter(|id| !brokers.contains_key(id)).collect();
-    let mut plan = relocate(partitions, partitions, brokers, &others, replication_factor)?;
+    let drained: BTreeSet<i32> = used.filter(|id| !brokers.contains_key(id)).collect();
+    let mut plan = relocate(partitions, partitions, brokers, &drained, replication_factor)?;
     even_out(&mut plan, brokers);
     let mut leaders: BTreeMap<i32, usize> = BTreeMap::new();
     for planned in &mut plan {
@@ -122,10 +122,10 @@ fn even_out(plan: &mut Plan, brokers: &Brokers) {
         for planned in plan.iter_mut() {
             for at in 0..planned.to.len() {
                 let old = planned.to[at];
-                let most = load.get(&old).copied().unwrap_or_default();
+                let old_load = load.get(&old).copied().unwrap_or_default();
                 let others = || planned.to.iter().filter(|id| **id != old).copied().collect::<Vec<i32>>();
                 let is_better = |(id, count): &(&i32, &usize)| {
-                    **count + 1 < most
+                    **count + 1 < old_load
                         && !planned.to.contains(id)
                         && racks(&others(), brokers, **id) >= racks(&others(), brokers, old)
                 };
@@ -144,8 +144,8 @@ fn even_out(plan: &mut Plan, brokers: &Brokers) {
 /// Picks the broker for a new replica, which replaces `old` if given. Prefers an unused rack, then the lowest load.
 fn best(replicas: &[i32], old: Option<i32>, brokers: &Brokers, load: &BTreeMap<i32, usize>) -> Option<i32> {
     let others: Vec<i32> = replicas.iter().filter(|id| Some(**id) != old).copied().collect();
-    let free = brokers.keys().filter(|id| !replicas.contains(id));
-    free.min_by_key(|id| (usize::MAX - racks(&others, brokers, **id), load.get(id).copied(), **id)).copied()
+    let candidates = brokers.keys().filter(|id| !replicas.contains(id));
+    candidates.min_by_key(|id| (usize::MAX - racks(&others, brokers, **id), load.get(id).copied(), **id)).copied()
 }
 
 /// Returns the position of the last replica that is in the same rack as an earlier one.

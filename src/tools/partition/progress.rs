@@ -1,4 +1,4 @@
-//! Shows the progress of moves on stderr, if stderr is a terminal.
+//! Shows the progress of partition reassignments on stderr, if stderr is a terminal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal as _, stderr};
@@ -87,9 +87,9 @@ fn copied(plan: &[Move], sizes: &Sizes) -> (i64, i64) {
     };
     let mut sum = (0, 0);
     for planned in plan {
-        let whole = planned.from.iter().map(|id| size(planned, id)).max().unwrap_or_default();
+        let full_size = planned.from.iter().map(|id| size(planned, id)).max().unwrap_or_default();
         for id in planned.to.iter().filter(|id| !planned.from.contains(id)) {
-            sum = (sum.0 + size(planned, id).min(whole), sum.1 + whole);
+            sum = (sum.0 + size(planned, id).min(full_size), sum.1 + full_size);
         }
     }
     sum

@@ -62,21 +62,22 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
         }
         None => {
             let partitions = args.selection.read(cluster).await?;
-            let replicas = args.replication_factor.map(usize::from);
+            let replication_factor = args.replication_factor.map(usize::from);
             match args.broker_list.as_slice() {
                 [] => {
-                    let plan = plan::relocate(&partitions, &partitions, &available, &BTreeSet::new(), replicas);
+                    let plan =
+                        plan::relocate(&partitions, &partitions, &available, &BTreeSet::new(), replication_factor);
                     plan.map_err(usage)?
                 }
                 ids => {
                     let brokers = ids.iter().map(|id| (*id, available.get(id).cloned().flatten())).collect();
-                    plan::spread(&partitions, &brokers, replicas).map_err(usage)?
+                    plan::spread(&partitions, &brokers, replication_factor).map_err(usage)?
                 }
             }
         }
     };
-    let mut new = plan.iter().flat_map(|planned| planned.to.iter().filter(|id| !planned.from.contains(id)));
-    if let Some(id) = new.find(|id| !available.contains_key(id)) {
+    let mut added_brokers = plan.iter().flat_map(|planned| planned.to.iter().filter(|id| !planned.from.contains(id)));
+    if let Some(id) = added_brokers.find(|id| !available.contains_key(id)) {
         return Err(ToolError::Usage(format!("broker {id} is not available")));
     }
     execute(cluster, plan, dir_moves, &args.execute).await
@@ -88,9 +89,9 @@ pub async fn run(cluster: &mut Cluster, args: &MoveArgs) -> Result<Report, ToolE
 /// The bootstrap broker does not respond.
 pub async fn brokers(cluster: &mut Cluster) -> Result<Brokers, ToolError> {
     let metadata = cluster.call(&MetadataRequest::default().with_topics(Some(Vec::new()))).await?;
-    let broker =
+    let id_and_rack =
         |broker: &MetadataResponseBroker| (broker.node_id.0, broker.rack.as_ref().map(|rack| rack.to_string()));
-    Ok(metadata.brokers.iter().map(broker).collect())
+    Ok(metadata.brokers.iter().map(id_and_rack).collect())
 }
 
 async fn cancel(cluster: &mut Cluster, args: &MoveArgs, file: Option<ReassignmentFile>) -> Result<Report, ToolError> {

@@ -14,7 +14,7 @@ use crate::error::ToolError;
 /// The replicas of partitions, in the format of `--reassignment-json-file`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ReassignmentFile {
-    // Input files may omit the version. The output always includes it, so the schema shows no default.
+    // Input files may omit the version. The JSON schema has no default: it describes the output, which has a version.
     #[serde(default = "default_version")]
     #[schemars(!default)]
     version: i32,
@@ -85,7 +85,7 @@ impl ReassignmentFile {
 
     /// Returns a log directory move for each `log_dirs` entry other than `any`.
     pub fn dir_moves(&self) -> Vec<DirMove> {
-        let of = |it: &Assignment| -> Vec<DirMove> {
+        let moves_of = |it: &Assignment| -> Vec<DirMove> {
             let dirs = it.replicas.iter().zip(&it.log_dirs).filter(|(_, dir)| *dir != "any");
             let dir_move = |(broker, dir): (&i32, &String)| DirMove {
                 topic: it.topic.clone(),
@@ -95,23 +95,23 @@ impl ReassignmentFile {
             };
             dirs.map(dir_move).collect()
         };
-        self.partitions.iter().flat_map(of).collect()
+        self.partitions.iter().flat_map(moves_of).collect()
     }
 
     /// Returns a plan that moves each partition from its current replicas to those in the file.
     ///
     /// # Errors
     /// A partition does not exist.
-    pub fn plan(self, present: &[PartitionState]) -> Result<Vec<Move>, ToolError> {
-        let present: BTreeMap<(&str, i32), &PartitionState> =
-            present.iter().map(|it| ((it.topic.as_str(), it.partition), it)).collect();
-        let planned = |assignment: Assignment| {
+    pub fn plan(self, current: &[PartitionState]) -> Result<Vec<Move>, ToolError> {
+        let current: BTreeMap<(&str, i32), &PartitionState> =
+            current.iter().map(|it| ((it.topic.as_str(), it.partition), it)).collect();
+        let to_move = |assignment: Assignment| {
             let Assignment { topic, partition, replicas, .. } = assignment;
-            let found = present.get(&(topic.as_str(), partition));
+            let found = current.get(&(topic.as_str(), partition));
             let found = found.ok_or_else(|| ToolError::Usage(format!("{topic}-{partition} does not exist")))?;
             Ok(Move::new(found, replicas))
         };
-        self.partitions.into_iter().map(planned).collect()
+        self.partitions.into_iter().map(to_move).collect()
     }
 }
 

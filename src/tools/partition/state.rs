@@ -61,7 +61,7 @@ impl PartitionState {
     }
 }
 
-/// Returns the partitions of `topics` (all topics if `None`), sorted by name.
+/// Returns the partitions of `topics` (all topics if `None`), sorted by topic and partition number.
 ///
 /// # Errors
 /// As for [`read_metadata`] and [`reassignments`].
@@ -71,11 +71,11 @@ pub async fn read(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Ve
     Ok(partitions)
 }
 
-/// Returns the partitions of `topics` (all topics if `None`), sorted by name. Reassignments are left out if no
-/// controller responds, so the result must not be used to plan moves.
+/// Returns the partitions of `topics` (all topics if `None`), sorted by topic and partition number. Reassignments are
+/// left out if no controller responds, so the result must not be used to plan moves.
 ///
 /// # Errors
-/// A topic does not exist, or the client may not describe it or the cluster.
+/// A topic does not exist, or the client is not authorized to describe the topic or the cluster.
 pub async fn read_for_display(
     cluster: &mut Cluster,
     topics: Option<&[String]>,
@@ -90,7 +90,7 @@ pub async fn read_for_display(
 /// Returns the partitions as [`read`] does, but without their reassignments. Needs no controller.
 ///
 /// # Errors
-/// A topic does not exist, or the client may not describe it.
+/// A topic does not exist, or the client is not authorized to describe it.
 pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> Result<Vec<PartitionState>, ToolError> {
     let named = |name: &String| MetadataRequestTopic::default().with_name(Some(topic_name(name)));
     let request = MetadataRequest::default()
@@ -125,12 +125,12 @@ pub async fn read_metadata(cluster: &mut Cluster, topics: Option<&[String]>) -> 
 /// # Errors
 /// As for [`reassignments`].
 pub async fn add_reassignments(cluster: &mut Cluster, partitions: &mut [PartitionState]) -> Result<(), ToolError> {
-    let mut open = reassignments(cluster).await?;
-    if open.is_empty() {
+    let mut ongoing = reassignments(cluster).await?;
+    if ongoing.is_empty() {
         return Ok(());
     }
     for state in partitions {
-        if let Some([adding, removing]) = open.remove(&(state.topic.clone(), state.partition)) {
+        if let Some([adding, removing]) = ongoing.remove(&(state.topic.clone(), state.partition)) {
             (state.adding, state.removing) = (adding, removing);
         }
     }
@@ -140,7 +140,7 @@ pub async fn add_reassignments(cluster: &mut Cluster, partitions: &mut [Partitio
 /// Returns the partitions that are being reassigned, each with its `[adding, removing]` replicas.
 ///
 /// # Errors
-/// No controller is active, or the client may not describe the cluster.
+/// No controller is active, or the client is not authorized to describe the cluster.
 pub async fn reassignments(cluster: &mut Cluster) -> Result<BTreeMap<(String, i32), [Vec<i32>; 2]>, ToolError> {
     let request = ListPartitionReassignmentsRequest::default().with_timeout_ms(TIMEOUT_MS).with_topics(None);
     let response = cluster.call(&request).await?;

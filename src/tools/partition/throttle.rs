@@ -18,15 +18,15 @@ const REPLICAS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.
 /// Throttles the replicas of a plan, and of moves already in progress, to `rate` bytes per second on each broker.
 ///
 /// # Errors
-/// The client may not alter configurations, or a broker does not respond.
+/// The client is not authorized to alter configurations, or a broker does not respond.
 pub async fn set(cluster: &mut Cluster, plan: &[Move], rate: u64) -> Result<(), ToolError> {
     // The lists of throttled replicas are overwritten below, so include the moves in progress to keep them throttled.
-    let present = state::read(cluster, None).await?;
-    let earlier = present.iter().filter(|it| it.is_reassigning()).map(|it| Move::new(it, it.target()));
+    let partitions = state::read(cluster, None).await?;
+    let in_progress = partitions.iter().filter(|it| it.is_reassigning()).map(|it| Move::new(it, it.target()));
     let is_planned =
         |it: &Move| plan.iter().any(|planned| (&planned.topic, planned.partition) == (&it.topic, it.partition));
-    let earlier: Vec<Move> = earlier.filter(|it| !is_planned(it)).collect();
-    let plan = [plan, &earlier].concat();
+    let in_progress: Vec<Move> = in_progress.filter(|it| !is_planned(it)).collect();
+    let plan = [plan, &in_progress].concat();
     for (topic, [leaders, followers]) in replicas(&plan) {
         let changes = REPLICAS.map(str::to_owned).into_iter().zip([Some(joined(leaders)), Some(joined(followers))]);
         configs::alter(cluster, &Resource::topic(topic), &changes.collect::<Vec<_>>(), false).await?;
@@ -52,7 +52,7 @@ pub async fn remove(cluster: &mut Cluster, plan: Option<&[Move]>) -> Result<(), 
     let topics: Vec<Resource> = topics.iter().map(|name| Resource::topic(name)).collect();
     let is_throttled: Vec<bool> = match configs::describe(cluster, &topics, Some(&REPLICAS)).await {
         Ok(described) => described.iter().map(|configs| configs.values().any(|it| !it.is_empty())).collect(),
-        // A topic was deleted in the meantime, which fails the whole call. Assume that every topic is throttled.
+        // A topic was deleted in the meantime, so `describe` failed for all topics. Assume that all are throttled.
         Err(error) if is_unknown_topic(&error) => vec![true; topics.len()],
         Err(error) => return Err(error),
     };

@@ -57,10 +57,10 @@ impl Accumulator {
         }
     }
 
-    /// Sets the partition count, the initial sticky partition (`first`), and the producer id and epoch, if any.
-    pub fn start(&mut self, partitions: usize, first: usize, producer: Option<(ProducerId, ProducerEpoch)>) {
-        self.partitions.resize_with(partitions, Partition::default);
-        self.sticky = first;
+    /// Sets the partition count, the initial sticky partition, and the producer id and epoch, if any.
+    pub fn start(&mut self, partition_count: usize, sticky: usize, producer: Option<(ProducerId, ProducerEpoch)>) {
+        self.partitions.resize_with(partition_count, Partition::default);
+        self.sticky = sticky;
         if let Some((producer_id, producer_epoch)) = producer {
             self.settings = BatchSettings { producer_id, producer_epoch, ..self.settings };
         }
@@ -69,23 +69,25 @@ impl Accumulator {
     /// Adds a record to the batch of its partition.
     ///
     /// # Errors
-    /// A full batch cannot be compressed.
+    /// Compressing a full batch fails.
     pub fn append(&mut self, record: &NewRecord<'_>, timestamp: Timestamp) -> Result<(), BatchError> {
-        let headers = record.headers.iter().map(|header| header.key.len() + header.value.map_or(0, <[u8]>::len) + 10);
-        let size = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) + headers.sum::<usize>();
-        let room = self.batch_size.saturating_sub(size + RECORD_OVERHEAD);
+        let header_sizes =
+            record.headers.iter().map(|header| header.key.len() + header.value.map_or(0, <[u8]>::len) + 10);
+        let size =
+            record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) + header_sizes.sum::<usize>();
+        let max_open_len = self.batch_size.saturating_sub(size + RECORD_OVERHEAD);
         let at = match (self.fixed, record.key) {
             (Some(fixed), _) => fixed,
             (None, Some(key)) => partition_for_key(key, self.partitions.len()),
             (None, None) => {
-                if self.partitions.get(self.sticky).is_some_and(|partition| partition.is_full(room)) {
+                if self.partitions.get(self.sticky).is_some_and(|partition| partition.is_full(max_open_len)) {
                     self.sticky = (self.sticky + 1) % self.partitions.len();
                 }
                 self.sticky
             }
         };
         let Some(partition) = self.partitions.get_mut(at) else { return Ok(()) };
-        if partition.is_full(room) {
+        if partition.is_full(max_open_len) {
             partition.close()?;
         }
         let settings = BatchSettings { base_sequence: partition.sequence(self.settings), ..self.settings };
@@ -109,7 +111,7 @@ impl Accumulator {
     /// sticky.
     ///
     /// # Errors
-    /// The batch cannot be compressed.
+    /// Compressing the batch fails.
     pub fn take(&mut self, partition: i32) -> Result<Option<ReadyBatch>, BatchError> {
         let at = usize::try_from(partition).unwrap_or(usize::MAX);
         let count = self.partitions.len();
@@ -143,10 +145,10 @@ impl Partition {
         if settings.producer_id.is_some() { Sequence(self.next_sequence) } else { Sequence::NONE }
     }
 
-    /// Returns true if the open batch is too full for the next record. `room` is the batch size limit minus the size of
-    /// that record.
-    fn is_full(&self, room: usize) -> bool {
-        self.open.as_ref().is_some_and(|open| open.uncompressed_len() > room)
+    /// Returns true if the open batch is too full for the next record. `max_open_len` is the batch size limit minus the
+    /// size of that record.
+    fn is_full(&self, max_open_len: usize) -> bool {
+        self.open.as_ref().is_some_and(|open| open.uncompressed_len() > max_open_len)
     }
 
     fn close(&mut self) -> Result<(), BatchError> {

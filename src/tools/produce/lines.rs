@@ -1,4 +1,4 @@
-//! Parses lines into records (`LineMessageReader`).
+//! Parses lines into records (Kafka's `LineMessageReader`).
 
 use bytes::Bytes;
 use model::batch::Header;
@@ -68,13 +68,13 @@ impl LineReader {
 
     fn parse<'a>(&'a self, line: &'a [u8]) -> Result<NewRecord<'a>, String> {
         let mut rest = line.strip_suffix(b"\r").unwrap_or(line);
-        let constant = self.headers.iter();
+        let fixed_headers = self.headers.iter();
         let mut headers: Vec<Header<'_>> =
-            constant.map(|(name, value)| Header { key: name.as_bytes(), value: Some(value.as_bytes()) }).collect();
+            fixed_headers.map(|(name, value)| Header { key: name.as_bytes(), value: Some(value.as_bytes()) }).collect();
         if let Some(separator) = &self.headers_separator {
-            let (found, after) = split(rest, separator).ok_or_else(|| self.missing("headers separator"))?;
+            let (header_text, after) = split(rest, separator).ok_or_else(|| self.missing("headers separator"))?;
             rest = after;
-            for header in found.split(|byte| *byte == b',').filter(|header| !header.is_empty()) {
+            for header in header_text.split(|byte| *byte == b',').filter(|header| !header.is_empty()) {
                 let (key, value) = split(header, b":").ok_or_else(|| self.missing("`:` in a header"))?;
                 headers.push(Header { key, value: self.nullable(value) });
             }

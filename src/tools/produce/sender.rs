@@ -65,7 +65,7 @@ impl Sender {
     /// Looks up the partition leaders and creates the sender. With acks=all, also gets a producer id for idempotence.
     ///
     /// # Errors
-    /// The topic does not exist and is not auto-created, or the client may not write to it.
+    /// The topic does not exist and is not auto-created, or the client is not authorized to write to it.
     pub async fn start(
         mut cluster: Cluster,
         topic: &str,
@@ -77,8 +77,8 @@ impl Sender {
             return Err(ToolError::Usage(format!("topic {topic} has no partition {partition}")));
         }
         let producer = if acks == -1 { Some(producer_id(&mut cluster).await?) } else { None };
-        let first = usize::try_from(host::random::below(leaders.len() as u64)).unwrap_or_default();
-        accumulator.start(leaders.len(), first, producer);
+        let first_partition = usize::try_from(host::random::below(leaders.len() as u64)).unwrap_or_default();
+        accumulator.start(leaders.len(), first_partition, producer);
         Ok(Self {
             cluster,
             topic: topic.to_owned(),
@@ -102,7 +102,7 @@ impl Sender {
     pub async fn run(mut self, source: Source, mut lines: LineReader) -> Result<Vec<ProducedPartition>, ToolError> {
         let mut source = Some(source);
         let mut is_reading = false;
-        let mut invalid = None;
+        let mut line_error = None;
         loop {
             if !is_reading
                 && self.accumulator.buffered() < MAX_BUFFERED
@@ -122,7 +122,7 @@ impl Sender {
                     match self.append(&mut lines, &input)? {
                         Ok(()) if input.is_empty() => {}
                         Ok(()) => source = Some(from),
-                        Err(reason) => invalid = Some(ToolError::Usage(reason)),
+                        Err(reason) => line_error = Some(ToolError::Usage(reason)),
                     }
                 }
                 Some(Ok(Event::Responded(leader, connection, batches, response))) => {
@@ -140,19 +140,19 @@ impl Sender {
                 Some(Err(error)) => return Err(ToolError::Connection(error.to_string())),
             }
         }
-        invalid.map_or(Ok(self.written.into_values().collect()), Err)
+        line_error.map_or(Ok(self.written.into_values().collect()), Err)
     }
 
     /// Parses `input` and adds its records to the accumulator. The inner error reports an invalid line.
     fn append(&mut self, lines: &mut LineReader, input: &[u8]) -> Result<Result<(), String>, ToolError> {
         let timestamp = now();
-        let mut failed = Ok(());
+        let mut append_result = Ok(());
         let read = lines.read(input, |record| {
-            if failed.is_ok() {
-                failed = self.accumulator.append(&record, timestamp);
+            if append_result.is_ok() {
+                append_result = self.accumulator.append(&record, timestamp);
             }
         });
-        failed.map_err(|error| ToolError::Usage(error.to_string()))?;
+        append_result.map_err(|error| ToolError::Usage(error.to_string()))?;
         Ok(read)
     }
 
@@ -222,7 +222,7 @@ impl Sender {
             Ok(response) => {
                 self.idle.insert(leader, connection);
                 for result in response.responses.into_iter().flat_map(|topic| topic.partition_responses) {
-                    // A duplicate counts as success: an earlier attempt already wrote the batch.
+                    // DUPLICATE_SEQUENCE_NUMBER is not a failure: an earlier attempt already wrote the batch.
                     if result.error_code != 0 && result.error_code != ErrorCode::DuplicateSequenceNumber.code() {
                         let message = result.error_message.as_deref();
                         outcome =

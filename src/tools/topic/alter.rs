@@ -29,7 +29,7 @@ pub struct AlterArgs {
     /// The names of the topics.
     #[arg(required = true, value_name = "TOPIC", add = completion::topics())]
     topics: Vec<String>,
-    /// The new number of partitions. Existing keys may then map to different partitions.
+    /// The new number of partitions. Record keys may then map to different partitions.
     #[arg(long, short)]
     partitions: Option<i32>,
     /// A configuration to set; may be repeated.

@@ -115,12 +115,12 @@ async fn describe_all(
     detailed: Range<i32>,
 ) -> Result<Vec<DescribedTopic>, ToolError> {
     let mut configs = configs(cluster, &topics).await?;
-    let mut with_leader: Vec<TopicPartition> = topics.iter().flat_map(with_leader).collect();
-    with_leader.retain(|partition| detailed.contains(&partition.partition.0));
-    let mut starts = leaders::list_offsets(cluster, &leaders::at(&with_leader, EARLIEST), false).await?;
-    let mut ends = leaders::list_offsets(cluster, &leaders::at(&with_leader, LATEST), false).await?;
-    let mut sizes = sizes(cluster, with_leader).await?;
-    let known = |values: &mut Results<i64>, partition: &TopicPartition| values.remove(partition)?.ok();
+    let mut to_look_up: Vec<TopicPartition> = topics.iter().flat_map(with_leader).collect();
+    to_look_up.retain(|partition| detailed.contains(&partition.partition.0));
+    let mut starts = leaders::list_offsets(cluster, &leaders::at(&to_look_up, EARLIEST), false).await?;
+    let mut ends = leaders::list_offsets(cluster, &leaders::at(&to_look_up, LATEST), false).await?;
+    let mut sizes = sizes(cluster, to_look_up).await?;
+    let take = |values: &mut Results<i64>, partition: &TopicPartition| values.remove(partition)?.ok();
     let mut described = Vec::new();
     for mut topic in topics {
         let name = leaders::name(&topic);
@@ -132,9 +132,9 @@ async fn describe_all(
                 leader: Some(partition.leader_id.0).filter(|leader| *leader >= 0),
                 replicas: ids(&partition.replica_nodes),
                 isr: ids(&partition.isr_nodes),
-                start_offset: known(&mut starts, &key),
-                end_offset: known(&mut ends, &key),
-                size_bytes: known(&mut sizes, &key),
+                start_offset: take(&mut starts, &key),
+                end_offset: take(&mut ends, &key),
+                size_bytes: take(&mut sizes, &key),
             }
         };
         described.push(DescribedTopic {
@@ -177,9 +177,9 @@ async fn configs(
     let mut topics = BTreeMap::new();
     for topic in cluster.call(&request).await?.results {
         error::check(topic.error_code, topic.error_message.as_deref())?;
-        let changed = topic.configs.into_iter().filter(|config| config.config_source != DEFAULT_CONFIG);
-        let changed = changed.map(|config| (config.name.to_string(), config.value.map(|value| value.to_string())));
-        topics.insert(topic.resource_name.to_string(), changed.collect());
+        let overrides = topic.configs.into_iter().filter(|config| config.config_source != DEFAULT_CONFIG);
+        let overrides = overrides.map(|config| (config.name.to_string(), config.value.map(|value| value.to_string())));
+        topics.insert(topic.resource_name.to_string(), overrides.collect());
     }
     Ok(topics)
 }

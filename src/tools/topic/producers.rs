@@ -52,9 +52,9 @@ pub async fn producers(cluster: &mut Cluster, topic: &DescribedTopic) -> Result<
     };
     let results = leaders::call_leaders(cluster, partitions, request, results).await?;
     let mut clients = BTreeMap::<[String; 3], TopicProducer>::new();
-    for found in results.into_values() {
-        match found {
-            Ok(found) => found.into_iter().for_each(|producer| add(&mut clients, producer)),
+    for result in results.into_values() {
+        match result {
+            Ok(reported) => reported.into_iter().for_each(|producer| add(&mut clients, producer)),
             // Skip a partition whose leader is unavailable at the moment.
             Err(error) if error.is_transient() => {}
             Err(error) => return Err(error),

@@ -16,7 +16,7 @@ use crate::leaders::{self, TopicPartitions};
 use crate::protocol::topic_name;
 use crate::report::Report;
 
-/// The offset that stands for the high watermark.
+/// In a DeleteRecords request, this offset stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
 /// The options of `ottla topic trim`.
@@ -71,7 +71,7 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
         }
         return Ok(changes.report("trimmed"));
     }
-    let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
+    let build_request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topic = |(topic, partitions): (TopicName, Vec<i32>)| {
             let partition = |partition: i32| {
                 let offset = offsets.get(&TopicPartition::new(topic.clone(), partition)).copied().unwrap_or_default();
@@ -83,7 +83,7 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
         let topics = topics.into_iter().map(topic).collect();
         DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS)
     };
-    let results = |response: DeleteRecordsResponse| {
+    let parse_response = |response: DeleteRecordsResponse| {
         let results = response.topics.into_iter().flat_map(|topic| {
             let name = TopicName::from(topic.name.as_str());
             let partitions = topic.partitions.into_iter();
@@ -91,7 +91,7 @@ pub async fn trim(cluster: &mut Cluster, args: &TrimArgs) -> Result<Report, Tool
         });
         results.collect()
     };
-    let results = leaders::call_leaders(cluster, offsets.keys().cloned(), request, results).await?;
+    let results = leaders::call_leaders(cluster, offsets.keys().cloned(), build_request, parse_response).await?;
     results.into_iter().for_each(|(partition, result)| changes.add(partition.to_string(), result));
     Ok(changes.report("trimmed"))
 }
@@ -129,11 +129,11 @@ mod tests {
 
     #[test]
     fn a_file_with_two_offsets_for_a_partition_is_rejected() {
-        let line = |offset| format!(r#"{{"topic": "orders", "partition": 0, "offset": {offset}}}"#);
+        let entry = |offset| format!(r#"{{"topic": "orders", "partition": 0, "offset": {offset}}}"#);
         let file = |entries: &[String]| format!(r#"{{"version": 1, "partitions": [{}]}}"#, entries.join(","));
         let expected = BTreeMap::from([(TopicPartition::new("orders", 0), 10)]);
-        assert_eq!(parse(file(&[line(10)]).as_bytes()), Ok(expected));
-        let error = parse(file(&[line(10), line(1_000_000)]).as_bytes()).unwrap_err();
+        assert_eq!(parse(file(&[entry(10)]).as_bytes()), Ok(expected));
+        let error = parse(file(&[entry(10), entry(1_000_000)]).as_bytes()).unwrap_err();
         assert_eq!(error, "orders-0 is listed twice");
     }
 }

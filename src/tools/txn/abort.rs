@@ -25,7 +25,7 @@ pub struct AbortArgs {
     /// The offset at which the transaction starts, as `ottla txn hanging` shows it.
     #[arg(long, value_name = "OFFSET")]
     start_offset: i64,
-    /// Only checks whether such a transaction is open.
+    /// Only checks whether an open transaction starts at the given offset.
     #[arg(long)]
     dry_run: bool,
 }
@@ -43,8 +43,8 @@ pub struct TerminateArgs {
 /// Writes an abort marker directly to the partition, bypassing the coordinator.
 pub async fn abort(cluster: &mut Cluster, args: &AbortArgs) -> Result<Report, ToolError> {
     let partition = TopicPartition::new(args.topic.as_str(), args.partition);
-    let open = producers::producers(cluster, [partition.clone()]).await?;
-    let producer = open.into_iter().find(|producer| producer.start_offset == Some(args.start_offset));
+    let active = producers::producers(cluster, [partition.clone()]).await?;
+    let producer = active.into_iter().find(|producer| producer.start_offset == Some(args.start_offset));
     let producer = producer.ok_or_else(|| {
         let message = format!("no open transaction starts at offset {} of {partition}", args.start_offset);
         ToolError::kafka(ErrorCode::InvalidTxnState, message)

@@ -86,17 +86,17 @@ pub async fn blocking(cluster: &mut Cluster, arguments: &[TopicPartitions]) -> R
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
         arguments => leaders::select(cluster, arguments).await?,
     };
-    let ends = leaders::at(&selected, LATEST);
-    let stable = leaders::list_offsets(cluster, &ends, true).await?;
-    let high_watermarks = leaders::list_offsets(cluster, &ends, false).await?;
+    let latest_queries = leaders::at(&selected, LATEST);
+    let last_stable_offsets = leaders::list_offsets(cluster, &latest_queries, true).await?;
+    let high_watermarks = leaders::list_offsets(cluster, &latest_queries, false).await?;
     let mut unchecked = Vec::new();
     for partition in &selected {
-        if is_unavailable(stable.get(partition)) || is_unavailable(high_watermarks.get(partition)) {
+        if is_unavailable(last_stable_offsets.get(partition)) || is_unavailable(high_watermarks.get(partition)) {
             unchecked.push(partition.to_string());
         }
     }
     // Keep the partitions whose last stable offset is below the high watermark.
-    let behind = stable.into_iter().filter_map(|(partition, offset)| {
+    let behind = last_stable_offsets.into_iter().filter_map(|(partition, offset)| {
         let high_watermark = *high_watermarks.get(&partition)?.as_ref().ok()?;
         (offset.ok()? < high_watermark).then_some((partition, high_watermark))
     });

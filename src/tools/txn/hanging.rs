@@ -32,22 +32,22 @@ pub async fn list(cluster: &mut Cluster, args: &HangingArgs) -> Result<Report, T
         [] => leaders::topics(cluster, &[]).await?.iter().flat_map(leaders::partitions_of).collect(),
         arguments => leaders::select(cluster, arguments).await?.into_iter().collect(),
     };
-    let latest = now().0 - args.max_transaction_timeout;
-    Ok(producers::report(find(cluster, selected, latest).await?))
+    let cutoff_ms = now().0 - args.max_transaction_timeout;
+    Ok(producers::report(find(cluster, selected, cutoff_ms).await?))
 }
 
 /// Returns the producers whose open transaction on a partition is hanging. Skips producers that have written since the
-/// timestamp `latest`.
+/// timestamp `cutoff_ms`.
 ///
 /// # Errors
 /// A partition has no leader, or a coordinator does not respond.
 pub async fn find(
     cluster: &mut Cluster,
     partitions: Vec<TopicPartition>,
-    latest: i64,
+    cutoff_ms: i64,
 ) -> Result<Vec<Producer>, ToolError> {
     let mut open = producers::producers(cluster, partitions).await?;
-    open.retain(|producer| producer.start_offset.is_some() && producer.last_timestamp_ms < latest);
+    open.retain(|producer| producer.start_offset.is_some() && producer.last_timestamp_ms < cutoff_ms);
     let known = producers::transactional_ids(cluster, &open).await?;
     open.retain(|producer| {
         let partition = TopicPartition::new(producer.topic.as_str(), producer.partition).to_string();

@@ -145,9 +145,9 @@ pub async fn describe_id(cluster: &mut Cluster, id: &str) -> Result<DescribedTra
         response.transaction_states.first().map_or(0, |state| state.error_code)
     };
     let response = cluster.call_coordinator(kind, id, &request, code).await?;
-    let found = response.transaction_states.into_iter().next().unwrap_or_default();
-    error::check(found.error_code, Some(&format!("transactional id {id}")))?;
-    let partitions = found.topics.iter().flat_map(|topic| {
+    let described = response.transaction_states.into_iter().next().unwrap_or_default();
+    error::check(described.error_code, Some(&format!("transactional id {id}")))?;
+    let partitions = described.topics.iter().flat_map(|topic| {
         let partition = |partition: &i32| TopicPartition::new(topic.topic.as_str(), *partition).to_string();
         topic.partitions.iter().map(partition)
     });
@@ -155,12 +155,12 @@ pub async fn describe_id(cluster: &mut Cluster, id: &str) -> Result<DescribedTra
         listed: ListedTransaction {
             transactional_id: id.to_owned(),
             coordinator: cluster.coordinator(kind, id).await?,
-            producer_id: found.producer_id.0,
-            state: found.transaction_state.to_string(),
+            producer_id: described.producer_id.0,
+            state: described.transaction_state.to_string(),
         },
-        producer_epoch: found.producer_epoch,
-        timeout_ms: found.transaction_timeout_ms,
-        start_ms: Some(found.transaction_start_time_ms).filter(|start| *start >= 0),
+        producer_epoch: described.producer_epoch,
+        timeout_ms: described.transaction_timeout_ms,
+        start_ms: Some(described.transaction_start_time_ms).filter(|start| *start >= 0),
         partitions: partitions.collect(),
     })
 }

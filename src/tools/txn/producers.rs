@@ -100,7 +100,7 @@ pub async fn visible_producers(
 async fn read(
     cluster: &mut Cluster,
     partitions: impl IntoIterator<Item = TopicPartition>,
-    is_strict: bool,
+    fails_if_unauthorized: bool,
 ) -> Result<Vec<Producer>, ToolError> {
     let request = |topics: BTreeMap<TopicName, Vec<i32>>| {
         let topics = topics.into_iter().map(|(topic, partitions)| {
@@ -121,7 +121,9 @@ async fn read(
     let mut producers = Vec::new();
     for (partition, active) in leaders::call_leaders(cluster, partitions, request, results).await? {
         let active = match active {
-            Err(ToolError::Kafka { code, .. }) if !is_strict && code == ErrorCode::TopicAuthorizationFailed.code() => {
+            Err(ToolError::Kafka { code, .. })
+                if !fails_if_unauthorized && code == ErrorCode::TopicAuthorizationFailed.code() =>
+            {
                 continue;
             }
             // The topic was deleted after it was listed.

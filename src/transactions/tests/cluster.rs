@@ -24,7 +24,7 @@ const PARTITIONS: i32 = 3;
 const IDS: [&str; 2] = ["a", "b"];
 const TIMEOUT_MS: i32 = 5000;
 
-/// The number of a transaction, unique among all producers.
+/// A number that identifies a transaction, unique across all producers.
 type Txn = usize;
 
 /// A message between two nodes. Each may be lost, duplicated or reordered.
@@ -51,6 +51,7 @@ enum Step {
     Init,
     Produce(Txn),
     End(Txn),
+    /// The client has stopped after a fatal error, such as being fenced.
     Fenced,
 }
 
@@ -171,6 +172,7 @@ impl World {
         }
     }
 
+    /// Advances the clock, and fires the coordinator's timers that are due.
     fn pass(&mut self, ms: i64) {
         self.now = self.now.plus_ms(ms);
         while self.shard.machine().next_deadline().is_some_and(|at| at <= self.now) {
@@ -225,8 +227,8 @@ impl World {
     }
 
     /// Sends or retries a client's current request.
-    fn resend(&mut self, at: usize) {
-        let client = &mut self.clients[at];
+    fn resend(&mut self, index: usize) {
+        let client = &mut self.clients[index];
         let id = client.id.clone();
         let request = match (client.step, client.producer) {
             (Step::Fenced, _) => return,
@@ -234,7 +236,7 @@ impl World {
             (Step::Produce(txn), Some(producer)) => {
                 let Some(partition) = client.missing.first().copied() else { return };
                 let sequence = client.sequences.get(&partition).copied().unwrap_or(0);
-                return self.network.push(Message::Produce { client: at, producer, sequence, partition, txn });
+                return self.network.push(Message::Produce { client: index, producer, sequence, partition, txn });
             }
             (Step::End(txn), Some(producer)) => {
                 self.transactions[txn].requested = Some(client.commit);
@@ -242,13 +244,13 @@ impl World {
             }
             (_, None) => unreachable!("the client is past the Init step but has no producer id"),
         };
-        self.network.push(Message::ToCoordinator(From::Client(at, client.step), request));
+        self.network.push(Message::ToCoordinator(From::Client(index, client.step), request));
     }
 
     /// Starts the next transaction of a client, on partitions derived from the transaction's number.
-    fn begin(&mut self, at: usize, producer: ProducerIdAndEpoch) {
+    fn begin(&mut self, index: usize, producer: ProducerIdAndEpoch) {
         let txn = self.transactions.len();
-        let client = &mut self.clients[at];
+        let client = &mut self.clients[index];
         if client.producer != Some(producer) {
             client.sequences.clear();
         }
@@ -276,8 +278,8 @@ impl World {
                 self.requests.insert(to, from);
                 self.event(Event::Request { to, request });
             }
-            Message::FromCoordinator(From::Client(at, step), response) if self.clients[at].step == step => {
-                self.on_response(at, response);
+            Message::FromCoordinator(From::Client(index, step), response) if self.clients[index].step == step => {
+                self.on_response(index, response);
             }
             Message::FromCoordinator(From::Client(..), _) => {}
             Message::FromCoordinator(From::Partition(produce), Response::AddPartitions(error)) => {
@@ -290,22 +292,22 @@ impl World {
         }
     }
 
-    fn on_response(&mut self, at: usize, response: Response) {
+    fn on_response(&mut self, index: usize, response: Response) {
         match response {
-            Response::InitProducerId(Ok(producer)) => self.begin(at, producer),
+            Response::InitProducerId(Ok(producer)) => self.begin(index, producer),
             Response::EndTxn(Ok(next)) => {
-                let Step::End(txn) = self.clients[at].step else { unreachable!("unexpected EndTxn response") };
+                let Step::End(txn) = self.clients[index].step else { unreachable!("unexpected EndTxn response") };
                 self.transactions[txn].is_acknowledged = true;
-                self.begin(at, next);
+                self.begin(index, next);
             }
-            Response::InitProducerId(Err(error)) | Response::EndTxn(Err(error)) => self.on_error(at, error),
+            Response::InitProducerId(Err(error)) | Response::EndTxn(Err(error)) => self.on_error(index, error),
             other => panic!("unexpected response: {other:?}"),
         }
     }
 
-    fn on_error(&mut self, at: usize, error: ErrorCode) {
+    fn on_error(&mut self, index: usize, error: ErrorCode) {
         if !matches!(error, ErrorCode::ConcurrentTransactions | ErrorCode::CoordinatorLoadInProgress) {
-            self.clients[at].step = Step::Fenced;
+            self.clients[index].step = Step::Fenced;
         }
     }
 
@@ -338,8 +340,8 @@ impl World {
         self.network.push(Message::Produced { client, txn, partition, error });
     }
 
-    fn on_produced(&mut self, at: usize, txn: Txn, partition: i32, error: ErrorCode) {
-        let client = &mut self.clients[at];
+    fn on_produced(&mut self, index: usize, txn: Txn, partition: i32, error: ErrorCode) {
+        let client = &mut self.clients[index];
         if client.step != Step::Produce(txn) {
             return;
         }
@@ -359,8 +361,8 @@ impl World {
     fn write_markers(&mut self, markers: MarkerRequest, coordinator_epoch: i32) {
         let MarkerRequest { id, producer, commit, partitions, .. } = markers;
         let mut results = BTreeMap::new();
-        for at in partitions {
-            let PartitionIndex(index) = at.partition;
+        for topic_partition in partitions {
+            let PartitionIndex(index) = topic_partition.partition;
             let replica = &mut self.partitions[index as usize];
             let marker = EndTransactionMarker { commit, coordinator_epoch, timestamp: self.now };
             let info = BatchInfo { base_sequence: Sequence::NONE, ..batch(producer, -1, Some(marker)) };
@@ -375,7 +377,7 @@ impl World {
                 }
                 Err(error) => error.code(),
             };
-            results.insert(at, error);
+            results.insert(topic_partition, error);
         }
         if coordinator_epoch == self.coordinator_epoch {
             self.event(Event::MarkersWritten(MarkerResults { id, producer, results }));
@@ -411,7 +413,7 @@ impl World {
                 assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} should have each record once");
             }
             if known.is_acknowledged {
-                assert!(outcomes.iter().all(|it| Some(*it) == known.requested), "{txn} should end as in {known:?}");
+                assert!(outcomes.iter().all(|it| Some(*it) == known.requested), "txn {txn}: wrong outcome: {known:?}");
                 assert_eq!(outcomes.len(), known.partitions.len(), "transaction {txn} should have each record once");
             }
         }

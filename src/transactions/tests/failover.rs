@@ -7,35 +7,35 @@ use model::{ErrorCode, ProducerIdAndEpoch};
 use super::kit::*;
 use crate::*;
 
-/// Sends the request `last` to the coordinator `first`. Returns a successor that has loaded the request's record, which
-/// is not fully replicated yet.
-fn take_over(mut first: Coordinator, last: Request) -> Shard<Transactions> {
-    let high_watermark = first.shard.next_offset();
-    let append = first.shard.on_event(first.now, Event::Request { to: Token(1), request: last }).append.unwrap();
+/// Sends `request` to the `old` coordinator. Returns a successor that has loaded the request's record, which is
+/// not fully replicated yet.
+fn take_over(mut old: Coordinator, request: Request) -> Shard<Transactions> {
+    let high_watermark = old.shard.next_offset();
+    let append = old.shard.on_event(old.now, Event::Request { to: Token(1), request }).append.unwrap();
     let uncommitted = append.records.iter().map(Transactions::record_scope).collect();
     let machine = Transactions::new(Settings::default());
-    Shard::resume(machine, first.shard.latest().clone(), first.shard.next_offset())
+    Shard::resume(machine, old.shard.latest().clone(), old.shard.next_offset())
         .with_uncommitted(high_watermark, uncommitted)
 }
 
 fn start() -> (Coordinator, ProducerIdAndEpoch) {
-    let mut first = Coordinator::new(Settings::default());
-    let producer = first.init(None).unwrap();
-    (first, producer)
+    let mut old = Coordinator::new(Settings::default());
+    let producer = old.init(None).unwrap();
+    (old, producer)
 }
 
 #[test]
 fn add_partitions_and_verification_wait_until_the_loaded_record_is_replicated() {
-    let (first, producer) = start();
+    let (old, producer) = start();
     let request = partitions(producer, 0);
-    let mut next = take_over(first, Request::AddPartitions(request.clone()));
+    let mut successor = take_over(old, Request::AddPartitions(request.clone()));
     // The producer's retry and a partition leader's verification must both wait for the record to be replicated. If the
     // record were lost after a response, the partition would hold data of the transaction, but never get a marker.
     for request in [Request::AddPartitions(request.clone()), Request::VerifyPartitions(request)] {
-        let output = next.on_event(Timestamp(2000), Event::Request { to: Token(2), request });
+        let output = successor.on_event(Timestamp(2000), Event::Request { to: Token(2), request });
         assert!(output.append.is_none() && output.effects.is_empty(), "{:?}", output.effects);
     }
-    let released = next.on_committed(next.next_offset());
+    let released = successor.on_committed(successor.next_offset());
     assert!(
         matches!(
             &released[..],
@@ -50,11 +50,11 @@ fn add_partitions_and_verification_wait_until_the_loaded_record_is_replicated() 
 
 #[test]
 fn markers_wait_until_the_prepare_commit_record_is_replicated() {
-    let (mut first, producer) = start();
-    assert_eq!(first.add(producer, 0), ErrorCode::None);
+    let (mut old, producer) = start();
+    assert_eq!(old.add(producer, 0), ErrorCode::None);
     let end = EndTxn { id: ID.into(), producer, commit: true, version: TransactionVersion::V2 };
-    let mut next = take_over(first, Request::EndTxn(end));
-    assert!(next.on_event(Timestamp(2000), Event::Loaded).effects.is_empty());
-    let released = next.on_committed(next.next_offset());
+    let mut successor = take_over(old, Request::EndTxn(end));
+    assert!(successor.on_event(Timestamp(2000), Event::Loaded).effects.is_empty());
+    let released = successor.on_committed(successor.next_offset());
     assert!(matches!(&released[..], [Effect::WriteMarkers(_)]), "{released:?}");
 }

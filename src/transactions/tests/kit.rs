@@ -1,4 +1,4 @@
-//! A coordinator whose records count as replicated at once, and whose effects are carried out by the test.
+//! A coordinator whose records count as replicated immediately, and whose effects are carried out by the test.
 
 use machine::Shard;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicPartition};
@@ -83,7 +83,7 @@ impl Coordinator {
     /// Reports all markers as written.
     pub(super) fn write_markers(&mut self) {
         for MarkerRequest { id, producer, partitions, .. } in std::mem::take(&mut self.markers) {
-            let results = partitions.into_iter().map(|at| (at, ErrorCode::None)).collect();
+            let results = partitions.into_iter().map(|partition| (partition, ErrorCode::None)).collect();
             self.event(Event::MarkersWritten(MarkerResults { id, producer, results }));
         }
     }

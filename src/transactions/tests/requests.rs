@@ -28,19 +28,19 @@ fn in_state(state: TransactionState, version: TransactionVersion) -> (Coordinato
     (coordinator, next)
 }
 
-/// Returns a table of the responses to EndTxn in each state. `epochs` are relative to the current producer epoch.
-fn end_txn(version: TransactionVersion, epochs: &[i16]) -> String {
+/// Returns a table of the responses to EndTxn in each state. `deltas` are added to the current producer epoch.
+fn end_txn(version: TransactionVersion, deltas: &[i16]) -> String {
     let mut table = String::new();
     for state in [Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort] {
-        for (commit, epoch) in [false, true].into_iter().flat_map(|commit| epochs.iter().map(move |it| (commit, *it))) {
+        for (commit, delta) in [false, true].into_iter().flat_map(|commit| deltas.iter().map(move |it| (commit, *it))) {
             let (mut coordinator, current) = in_state(state, version);
-            let sent = producer(current.id.0, current.epoch.0 + epoch);
+            let sent = producer(current.id.0, current.epoch.0 + delta);
             let result = match coordinator.end(sent, commit, version) {
                 Ok(next) => format!("epoch {:+}, {}", next.epoch.0 - current.epoch.0, coordinator.state().name()),
                 Err(error) => error.name().to_owned(),
             };
             let end = if commit { "commit" } else { "abort" };
-            table += &format!("{:14} {end:6} {epoch:+}: {result}\n", state.name());
+            table += &format!("{:14} {end:6} {delta:+}: {result}\n", state.name());
         }
     }
     table
@@ -113,7 +113,7 @@ fn a_new_producer_fences_the_old_one_and_aborts_its_transaction() {
 }
 
 #[test]
-fn a_repeated_init_returns_the_same_epoch() {
+fn a_retried_init_returns_the_same_epoch() {
     let (mut coordinator, first) = in_state(Empty, V2);
     let second = coordinator.init(Some(first)).unwrap();
     assert_eq!(second, producer(first.id.0, first.epoch.0 + 1));
@@ -201,12 +201,12 @@ fn epoch_exhaustion_leads_to_a_new_producer_id() {
 }
 
 #[test]
-fn a_rejected_append_fails_a_parked_end_txn_with_an_end_txn_response() {
+fn a_rejected_append_fails_a_waiting_end_txn_with_coordinator_not_available() {
     let (coordinator, producer) = in_state(Ongoing, V2);
     let mut machine = Transactions::new(Settings::default());
     machine.waiting.push((Token(0), Request::EndTxn(EndTxn { id: ID.into(), producer, commit: true, version: V2 })));
-    let at = EventContext { now: coordinator.now, wall: coordinator.now, next: Offset(0) };
-    let effects = machine.on_append_rejected(coordinator.shard.latest(), at, &[]);
+    let context = EventContext { now: coordinator.now, wall: coordinator.now, next: Offset(0) };
+    let effects = machine.on_append_rejected(coordinator.shard.latest(), context, &[]);
     let [Effect::Response { body: Response::EndTxn(result), .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(*result, Err(ErrorCode::CoordinatorNotAvailable));
 }

@@ -17,7 +17,7 @@ fn context(version: i16) -> Context {
 }
 
 fn response() -> Response<Bytes> {
-    let full = Partition {
+    let populated = Partition {
         index: PartitionIndex(3),
         error: None,
         high_watermark: Offset(10),
@@ -33,7 +33,11 @@ fn response() -> Response<Bytes> {
     Response {
         error: None,
         session_id: 12,
-        topics: vec![Topic { name: "a-topic".into(), id: TopicId::METADATA_TOPIC, partitions: vec![full, failed] }],
+        topics: vec![Topic {
+            name: "a-topic".into(),
+            id: TopicId::METADATA_TOPIC,
+            partitions: vec![populated, failed],
+        }],
         endpoints: vec![
             Endpoint { node: NodeId(2), host: "h".into(), port: 9, rack: None },
             Endpoint { node: NodeId(3), host: "i".into(), port: 8, rack: Some("r".into()) },
@@ -43,7 +47,7 @@ fn response() -> Response<Bytes> {
 
 /// Returns the equivalent of `response()` in the codec's types, without fields that `version` cannot carry.
 fn reference(version: i16) -> FetchResponse {
-    let mut full = codec::PartitionData::default()
+    let mut populated = codec::PartitionData::default()
         .with_partition_index(3)
         .with_high_watermark(10)
         .with_last_stable_offset(9)
@@ -53,7 +57,7 @@ fn reference(version: i16) -> FetchResponse {
         ]))
         .with_records(Some(Bytes::from(vec![9; 200])));
     if version >= 12 {
-        full = full
+        populated = populated
             .with_diverging_epoch(codec::EpochEndOffset::default().with_epoch(4).with_end_offset(8))
             .with_current_leader(codec::LeaderIdAndEpoch::default().with_leader_id(2.into()).with_leader_epoch(5));
     }
@@ -63,7 +67,7 @@ fn reference(version: i16) -> FetchResponse {
         .with_high_watermark(-1)
         .with_aborted_transactions(None)
         .with_records(Some(Bytes::new()));
-    let mut topic = codec::FetchableTopicResponse::default().with_partitions(vec![full, failed]);
+    let mut topic = codec::FetchableTopicResponse::default().with_partitions(vec![populated, failed]);
     if version >= 13 {
         topic = topic.with_topic_id(TopicId::METADATA_TOPIC.0);
     } else {

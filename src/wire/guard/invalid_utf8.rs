@@ -6,7 +6,8 @@ use crate::text;
 
 use super::{Field, Kind, MAX_STRING, Malformed, Shape, Walk};
 
-/// Returns the request with all its strings made valid UTF-8; `None` if they already were, or if one becomes too long.
+/// Returns the request with all its strings made valid UTF-8. Returns `None` if there is nothing to replace, if a
+/// string would become too long, or if the request is malformed.
 pub fn replace_invalid_utf8(shape: &Shape, version: i16, body: &[u8]) -> Option<Vec<u8>> {
     let walk = Walk::new(shape, version, body);
     let mut replacer = Replacer { walk, out: Vec::with_capacity(body.len() + 64), replacements: 0 };
@@ -124,7 +125,7 @@ mod tests {
         assert_eq!(replace_invalid_utf8(&request_shapes::Metadata, 9, bad).unwrap(), good);
         // Fetch v12 with two empty lists and an empty rack. The cluster id is a tagged field, whose size must grow too.
         let fetch = |tags: &[u8]| [&[0; 25], b"\x01\x01\x01".as_slice(), tags].concat();
-        let replacements = replace_invalid_utf8(&request_shapes::Fetch, 12, &fetch(b"\x01\0\x03\x03\xffc"));
-        assert_eq!(replacements.unwrap(), fetch(b"\x01\0\x05\x05\xef\xbf\xbdc"));
+        let repaired = replace_invalid_utf8(&request_shapes::Fetch, 12, &fetch(b"\x01\0\x03\x03\xffc"));
+        assert_eq!(repaired.unwrap(), fetch(b"\x01\0\x05\x05\xef\xbf\xbdc"));
     }
 }

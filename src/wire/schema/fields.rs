@@ -83,6 +83,7 @@ impl<'a> TagsWriter<'a> {
         Ok(())
     }
 
+    /// Rewrites the count and all tagged fields, including the `unknown` ones, in tag order.
     fn sort(&mut self, unknown: &Tags) -> Result<(), EncodeError> {
         let mut written = self.out.split_off(self.start + 1).freeze();
         self.out.truncate(self.start);

@@ -72,7 +72,7 @@ fn tagged_fields_are_sorted_and_may_be_long() {
     let long = Tagged { third: "c".repeat(126), first: Some("a".repeat(127)), ..Default::default() };
     let text = |text: &str| text.repeat(126).into_bytes();
     let expected = [&[2, 1, 0x81, 1, 0x80, 1, b'a'][..], &text("a"), &[3, 127, 127], &text("c")].concat();
-    assert_eq!(written(&long), expected, "tag 1 should take 129 bytes, and tag 3 should take 127");
+    assert_eq!(written(&long), expected, "a field size of 129 should be encoded in two bytes, and 127 in one");
 }
 
 #[test]

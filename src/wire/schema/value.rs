@@ -39,6 +39,7 @@ impl Encoding {
         Self { nullable: field.nullable.contains(self.version), tagged: field.tag.is_some(), ..self }
     }
 
+    /// Writes a nullable structure: a marker byte, followed by the structure unless it is null.
     #[doc(hidden)]
     pub fn write_struct<T: Value>(value: Option<&T>, out: &mut BytesMut, encoding: Self) -> Result<(), EncodeError> {
         let null = if encoding.tagged { 0 } else { -1 };
@@ -46,10 +47,11 @@ impl Encoding {
         value.map_or(Ok(()), |value| value.encode(out, encoding))
     }
 
+    /// Reads a nullable structure: a marker byte, followed by the structure unless it is null.
     #[doc(hidden)]
     pub fn read_struct<T: Value>(input: &mut Bytes, encoding: Self) -> Result<Option<T>, DecodeError> {
-        let least = if encoding.tagged { 1 } else { 0 };
-        let present = input.try_get_i8().map_err(|_| DecodeError::TooShort)? >= least;
+        let min_present_marker = if encoding.tagged { 1 } else { 0 };
+        let present = input.try_get_i8().map_err(|_| DecodeError::TooShort)? >= min_present_marker;
         present.then(|| T::decode(input, encoding)).transpose()
     }
 }
@@ -175,8 +177,8 @@ impl<T: Value> Value for Vec<T> {
 impl<T: Value> Nullable for Vec<T> {
     fn encode_nullable(value: Option<&Self>, out: &mut BytesMut, encoding: Encoding) -> Result<(), EncodeError> {
         write_length(out, encoding.flexible, value.map(Vec::len), i32::MAX as usize)?;
-        let inside = Encoding { nullable: false, tagged: false, ..encoding };
-        value.into_iter().flatten().try_for_each(|element| element.encode(out, inside))
+        let element_encoding = Encoding { nullable: false, tagged: false, ..encoding };
+        value.into_iter().flatten().try_for_each(|element| element.encode(out, element_encoding))
     }
 
     fn decode_nullable(input: &mut Bytes, encoding: Encoding) -> Result<Option<Self>, DecodeError> {
@@ -184,10 +186,10 @@ impl<T: Value> Nullable for Vec<T> {
         if length > input.len() {
             return Err(DecodeError::TooShort); // Fail early: every element takes at least one byte.
         }
-        let inside = Encoding { nullable: false, tagged: false, ..encoding };
+        let element_encoding = Encoding { nullable: false, tagged: false, ..encoding };
         let mut elements = Vec::new(); // Not preallocated: `length` is untrusted.
         for _ in 0..length {
-            elements.push(T::decode(input, inside)?);
+            elements.push(T::decode(input, element_encoding)?);
         }
         Ok(Some(elements))
     }

@@ -63,7 +63,7 @@ impl GroupHistory {
         }
     }
 
-    /// Returns the number of members with an assignment, as far as the members know.
+    /// Returns the number of members that believe they have an assignment.
     pub fn active_members(&self) -> usize {
         self.lock().active_members.len()
     }

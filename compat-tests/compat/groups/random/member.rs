@@ -47,7 +47,7 @@ pub struct Member<'a> {
     address: &'a str,
     group: &'a str,
     instance: Option<String>,
-    /// The member's name in the group history. Unlike the member id, it never changes.
+    /// The name under which the history lists the member as active. Unlike the member id, it never changes.
     name: String,
     rng: Rng,
     history: &'a GroupHistory,
@@ -134,9 +134,9 @@ impl<'a> Member<'a> {
     }
 
     fn sync(&mut self, joined: &JoinGroupResponse) -> Result<Option<Vec<i32>>> {
-        let is_leader = joined.leader == joined.member_id && !joined.skip_assignment;
+        let must_assign = joined.leader == joined.member_id && !joined.skip_assignment;
         let mut assignments: Vec<(StrBytes, Vec<u8>)> =
-            joined.members.iter().filter(|_| is_leader).map(|member| (member.member_id.clone(), vec![])).collect();
+            joined.members.iter().filter(|_| must_assign).map(|member| (member.member_id.clone(), vec![])).collect();
         let member_count = assignments.len().max(1);
         for (n, (_, assignment)) in assignments.iter_mut().enumerate() {
             assignment.extend((0..PARTITIONS).skip(n).step_by(member_count));
@@ -214,7 +214,7 @@ impl<'a> Member<'a> {
 
     fn forget(&mut self) {
         self.connection = None;
-        // Reset the generation only for a dynamic member: a static one may rejoin in the same generation.
+        // A static member keeps its generation, so `join` still checks that the generation never decreases.
         if self.instance.is_none() {
             self.generation = -1;
         }

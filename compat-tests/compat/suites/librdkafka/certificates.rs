@@ -43,13 +43,13 @@ fn with_certificates(harness: &Harness, name: &str) -> Result<String> {
     let folder = harness.folder(name)?;
     let layout = Layout::default().with("ssl.enabled.protocols", "TLSv1.2");
     let secure = SecureNode::new(&folder, layout, Login::Certificate)?;
-    let here = &secure.certificates;
-    openssl(OPENSSL, here)?;
-    let pem = |name: &str| std::fs::read_to_string(here.join(name));
-    std::fs::write(here.join("server-all.pem"), pem("server-key.pem")? + &pem("server.pem")?)?;
+    let cert_dir = &secure.certificates;
+    openssl(OPENSSL, cert_dir)?;
+    let pem = |name: &str| std::fs::read_to_string(cert_dir.join(name));
+    std::fs::write(cert_dir.join("server-all.pem"), pem("server-key.pem")? + &pem("server.pem")?)?;
     let broker = secure.node.start(harness.options.against)?;
-    let path = |file: &str| here.join(file).display().to_string();
-    let (conf, report, tests) = (path("test.conf"), here.join("report.json"), with_fixtures(&folder)?);
+    let path = |file: &str| cert_dir.join(file).display().to_string();
+    let (conf, report, tests_dir) = (path("test.conf"), cert_dir.join("report.json"), with_fixtures(&folder)?);
     let lines = [
         ("bootstrap.servers", delaying_proxy(secure.address.clone())?),
         ("security.protocol", "ssl".to_owned()),
@@ -75,7 +75,7 @@ fn with_certificates(harness: &Harness, name: &str) -> Result<String> {
         .envs([("SSL_password", "secret"), ("TESTS", "0097"), ("TEST_KAFKA_VERSION", jars::VERSION)])
         .envs([("TEST_REPORT", report.as_os_str()), ("RDKAFKA_TEST_CONF", conf.as_ref())])
         .env_remove("CI");
-    run(command, &tests)?;
+    run(command, &tests_dir)?;
     let state = states(&report)?.remove(TEST).context("the test did not run")?;
     ensure!(state == "PASSED", "{TEST}: {state}");
     broker.stop()?;

@@ -92,26 +92,26 @@ fn run_parts(
     layout: &Layout,
     client: &str,
     environment: &[(&str, String)],
-    parts: &Parts,
+    subtests: &Parts,
 ) -> Result<String> {
     let folder = harness.folder(name)?;
-    let (program, tests) = (program()?, with_fixtures(&folder)?);
+    let (program, tests_dir) = (program()?, with_fixtures(&folder)?);
     let cluster = Cluster::start(harness.options.against, &folder, layout)?;
     let port = cluster.nodes().first().and_then(|node| node.layout().listeners.first()).context("no listener")?.port;
     let common = "security.protocol=SASL_PLAINTEXT\ntest.timeout.multiplier=2.5";
-    std::fs::write(tests.join("test.conf"), format!("bootstrap.servers=localhost:{port}\n{common}\n{client}"))?;
-    for &(test, functions, calls) in parts {
+    std::fs::write(tests_dir.join("test.conf"), format!("bootstrap.servers=localhost:{port}\n{common}\n{client}"))?;
+    for &(test, prefix, expected) in subtests {
         let output = Command::new(&program)
-            .current_dir(&tests)
+            .current_dir(&tests_dir)
             .args(["-p1", "-L"])
-            .envs([("TESTS", test), ("SUBTESTS", functions), ("TEST_KAFKA_VERSION", jars::VERSION)])
+            .envs([("TESTS", test), ("SUBTESTS", prefix), ("TEST_KAFKA_VERSION", jars::VERSION)])
             .envs(environment.iter().cloned())
             .env_remove("CI")
             .output()?;
         let log = String::from_utf8_lossy(&output.stderr);
         let passed = log.matches(": PASS (").count();
-        ensure!(output.status.success() && passed == calls, "{test} {functions} {passed} of {calls} passed\n{log}");
+        ensure!(output.status.success() && passed == expected, "{test} {prefix} {passed} of {expected} passed\n{log}");
     }
     cluster.end(true)?;
-    Ok(format!("{} subtests passed", parts.iter().map(|(.., calls)| calls).sum::<usize>()))
+    Ok(format!("{} subtests passed", subtests.iter().map(|(.., expected)| expected).sum::<usize>()))
 }

@@ -108,7 +108,7 @@ impl<'a> Client<'a> {
         Ok(Transactional::new(&self.id, reply.response.producer_id.0, reply.response.producer_epoch))
     }
 
-    /// Returns the committed offset of the group, once no open transaction can change that offset.
+    /// Returns the group's committed offset, or 0 if it has none. Waits until no open transaction can change it.
     ///
     /// # Errors
     /// The coordinator rejects the request, or does not respond in time.
@@ -118,14 +118,15 @@ impl<'a> Client<'a> {
         let group = group.with_topics(Some(vec![topic]));
         let request = OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(true);
         let reply = self.call(Receiver::GroupCoordinator, 8, &request, |response| {
-            let parts = response.groups.iter().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
-            let codes = response.groups.iter().map(|group| group.error_code).chain(parts.map(|part| part.error_code));
+            let partitions = response.groups.iter().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
+            let codes = response.groups.iter().map(|group| group.error_code).chain(partitions.map(|it| it.error_code));
             codes.max().unwrap_or(-1)
         })?;
         anyhow::ensure!(reply.code == 0, "{}: OffsetFetch returned error {}", self.id, reply.code);
         let mut topics = reply.response.groups.iter().flat_map(|group| &group.topics);
-        let part = topics.next().and_then(|topic| topic.partitions.first()).context("no committed offset")?;
-        Ok(part.committed_offset.max(0))
+        let partition =
+            topics.next().and_then(|topic| topic.partitions.first()).context("OffsetFetch returned no partition")?;
+        Ok(partition.committed_offset.max(0))
     }
 
     fn connection(&mut self, to: Receiver) -> Result<&mut Connection> {

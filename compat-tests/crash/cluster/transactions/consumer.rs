@@ -28,8 +28,8 @@ const TRANSACTIONAL: i16 = 0x10;
 /// Reads records into `view` until the test is over and none are left. On an error, reports it to `run` and stops.
 pub fn run(run: &TestRun, mut view: View) -> View {
     let mut metadata_client = MetadataClient::new(run, usize::try_from(view.partition).unwrap_or_default());
-    let mut next = 0;
-    let result = run.retry_until_consumed(|| with_leader(run, &mut view, &mut next, &mut metadata_client));
+    let mut position = 0;
+    let result = run.retry_until_consumed(|| with_leader(run, &mut view, &mut position, &mut metadata_client));
     if let Err(why) = result {
         run.fault(format!("{} of partition {}: {why:#}", view.consumer, view.partition));
     }
@@ -40,16 +40,16 @@ pub fn run(run: &TestRun, mut view: View) -> View {
 fn with_leader(
     run: &TestRun,
     view: &mut View,
-    next: &mut i64,
+    position: &mut i64,
     metadata_client: &mut MetadataClient<'_>,
 ) -> Result<bool> {
     let Ok((leader, epoch)) = metadata_client.leader_and_epoch(TOPIC, view.partition) else { return Ok(false) };
     let Ok(mut connection) = Connection::open_with_timeout(&leader, TIMEOUT) else { return Ok(false) };
-    let mut last = run.now();
+    let mut last_progress = run.now();
     loop {
         let partition = FetchPartition::default()
             .with_partition(view.partition)
-            .with_fetch_offset(*next)
+            .with_fetch_offset(*position)
             .with_current_leader_epoch(epoch)
             .with_partition_max_bytes(1 << 20);
         let topic = FetchTopic::default().with_topic(admin::name(TOPIC)).with_partitions(vec![partition]);
@@ -68,13 +68,13 @@ fn with_leader(
                 metadata_client.skip_node();
                 return Ok(false);
             }
-            code => bail!("Fetch returned error {code} at offset {next}"),
+            code => bail!("Fetch returned error {code} at offset {position}"),
         }
-        if read(view, next, &part).with_context(|| format!("{leader} in epoch {epoch} at offset {next}"))? {
-            last = run.now();
+        if read(view, position, &part).with_context(|| format!("{leader} in epoch {epoch} at offset {position}"))? {
+            last_progress = run.now();
         } else if is_over {
             return Ok(true);
-        } else if run.now().saturating_sub(last) > LEADER_CHECK {
+        } else if run.now().saturating_sub(last_progress) > LEADER_CHECK {
             metadata_client.skip_node();
             return Ok(false);
         }
@@ -82,34 +82,36 @@ fn with_leader(
 }
 
 /// Adds the records of a response to the view. Returns false if there are no batches.
-fn read(view: &mut View, next: &mut i64, part: &PartitionData) -> Result<bool> {
+fn read(view: &mut View, position: &mut i64, part: &PartitionData) -> Result<bool> {
     let bytes = part.records.as_deref().unwrap_or_default();
-    let whole = split_batches(bytes).map(|batch| batch.bytes.len()).sum();
-    let batches = record::read(bytes.get(..whole).unwrap_or_default())?;
+    let complete_len = split_batches(bytes).map(|batch| batch.bytes.len()).sum();
+    let batches = record::read(bytes.get(..complete_len).unwrap_or_default())?;
     let mut aborted: Vec<(i64, i64)> =
         part.aborted_transactions.iter().flatten().map(|it| (it.first_offset, it.producer_id.0)).collect();
     aborted.sort_unstable();
     let mut aborted = aborted.into_iter().peekable();
-    let mut producers = BTreeSet::new();
+    let mut aborted_producers = BTreeSet::new();
     for batch in &batches {
         let end = batch.base + i64::from(batch.last_delta) + 1;
         while let Some((_, producer)) = aborted.next_if(|(first, _)| *first < end) {
-            producers.insert(producer);
+            aborted_producers.insert(producer);
         }
-        if end <= *next {
+        if end <= *position {
             continue;
         }
         if batch.attributes & CONTROL != 0 {
             if !is_commit(batch)? {
-                producers.remove(&batch.producer.id);
+                aborted_producers.remove(&batch.producer.id);
             }
-        } else if !view.is_committed || batch.attributes & TRANSACTIONAL == 0 || !producers.contains(&batch.producer.id)
+        } else if !view.is_committed
+            || batch.attributes & TRANSACTIONAL == 0
+            || !aborted_producers.contains(&batch.producer.id)
         {
-            for record in batch.records.iter().filter(|record| record.offset >= *next) {
+            for record in batch.records.iter().filter(|record| record.offset >= *position) {
                 view.records.push((record.offset, Written::read(record.value.as_deref().unwrap_or_default())?));
             }
         }
-        *next = end;
+        *position = end;
     }
     Ok(!batches.is_empty())
 }

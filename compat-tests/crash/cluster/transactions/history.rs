@@ -1,4 +1,4 @@
-//! The history of transactional producers and their partitions, and a pure function that verifies it.
+//! The history of what transactional producers wrote and consumers read, and a pure function that verifies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -89,7 +89,7 @@ impl History {
         }
         for (partition, (stable, end)) in &self.ends {
             if stable != end {
-                faults.push(format!("partition {partition} is stable up to {stable} only, its end is {end}"));
+                faults.push(format!("partition {partition} has last stable offset {stable}, but high watermark {end}"));
             }
         }
         faults
@@ -118,7 +118,7 @@ impl History {
                 *partitions.entry(view.partition).or_default() += 1;
             }
         }
-        let mut output: BTreeMap<usize, i64> = BTreeMap::new();
+        let mut processed_up_to: BTreeMap<usize, i64> = BTreeMap::new();
         for transaction in &self.transactions {
             let Transaction { producer, number, records, outcome, .. } = transaction;
             let committed = found.remove(&(true, *producer, *number)).unwrap_or_default();
@@ -135,23 +135,23 @@ impl History {
                 _ => {}
             }
             if let Some((from, to)) = transaction.consumed.filter(|_| !committed.is_empty()) {
-                let next = output.entry(*producer).or_default();
+                let next = processed_up_to.entry(*producer).or_default();
                 if *next != from {
                     faults.push(format!(
-                        "{consumer}: {name} consumed from {from}, but the output is complete up to {next}"
+                        "{consumer}: {name} consumed from {from}, but the output covers the input up to {next}"
                     ));
                 }
                 *next = to;
             }
         }
         for (_, producer, number) in found.into_keys() {
-            faults.push(format!("{consumer}: transaction {number} of producer {producer} was never sent"));
+            faults.push(format!("{consumer}: transaction {number} of producer {producer} was read but never sent"));
         }
         for (producer, offset) in &self.committed_offsets {
-            let next = output.get(producer).copied().unwrap_or_default();
+            let next = processed_up_to.get(producer).copied().unwrap_or_default();
             if next != *offset {
                 faults.push(format!(
-                    "producer {producer} committed offset {offset}, its output is complete up to {next}"
+                    "producer {producer} committed offset {offset}, its output covers the input up to {next}"
                 ));
             }
         }
@@ -165,7 +165,7 @@ impl View {
     }
 
     fn name(&self) -> String {
-        format!("{} of partition {}", self.consumer, self.partition)
+        format!("consumer {} on partition {}", self.consumer, self.partition)
     }
 
     /// Verifies that offsets increase, and that each producer's records are in order and not duplicated.
@@ -258,30 +258,30 @@ mod tests {
 
     #[test]
     fn a_violation_of_each_kind_is_found() {
-        let is = |record: &Written, other: Written| {
+        let same_transaction = |record: &Written, other: Written| {
             (record.producer, record.transaction) == (other.producer, other.transaction)
         };
-        for (words, found) in [
-            ("is lost", after(|view| view.records.retain(|(_, it)| !is(it, A)))),
+        for (expected, faults) in [
+            ("is lost", after(|view| view.records.retain(|(_, it)| !same_transaction(it, A)))),
             (
                 "Committed transaction 1 of producer 0 is torn",
-                after(|view| view.records.retain(|(_, it)| !is(it, A) || view.partition == 0)),
+                after(|view| view.records.retain(|(_, it)| !same_transaction(it, A) || view.partition == 0)),
             ),
             (
                 "Unknown transaction 2 of producer 1 is torn",
-                after(|view| view.records.retain(|(_, it)| !is(it, B2) || view.partition == 0)),
+                after(|view| view.records.retain(|(_, it)| !same_transaction(it, B2) || view.partition == 0)),
             ),
             (
                 "incomplete with read_uncommitted",
-                after(|view| view.records.retain(|(_, it)| !is(it, A) || view.is_committed)),
+                after(|view| view.records.retain(|(_, it)| !same_transaction(it, A) || view.is_committed)),
             ),
             ("Aborted transaction 1 of producer 1 is visible", after(|view| view.is_committed = true)),
-            ("was never sent", after(|view| view.records.push((99, Written { transaction: 7, ..B })))),
+            ("was read but never sent", after(|view| view.records.push((99, Written { transaction: 7, ..B })))),
             ("is duplicated", after(|view| view.records.push((99, view.records.last().unwrap().1)))),
             ("out of order", after(|view| view.records.push((99, B)))),
             ("offset 3 follows 99", after(|view| view.records[0].0 = 99)),
         ] {
-            assert!(found.contains(words), "{words:?} is not in {found:?}");
+            assert!(faults.contains(expected), "{expected:?} is not in {faults:?}");
         }
     }
 
@@ -292,16 +292,19 @@ mod tests {
             change(&mut history);
             history.faults().join("\n")
         };
-        for (words, found) in [
-            ("committed offset 3, its output is complete up to 2", after(|it| _ = it.committed_offsets.insert(0, 3))),
+        for (expected, faults) in [
             (
-                "consumed from 1, but the output is complete up to 0",
+                "committed offset 3, its output covers the input up to 2",
+                after(|it| _ = it.committed_offsets.insert(0, 3)),
+            ),
+            (
+                "consumed from 1, but the output covers the input up to 0",
                 after(|it| it.transactions[0].consumed = Some((1, 2))),
             ),
-            ("stable up to 8 only", after(|it| _ = it.ends.insert(0, (8, 9)))),
-            ("late of partition 0 has read None", after(|it| _ = it.views[4].records.pop())),
+            ("last stable offset 8", after(|it| _ = it.ends.insert(0, (8, 9)))),
+            ("consumer late on partition 0 has read None", after(|it| _ = it.views[4].records.pop())),
         ] {
-            assert!(found.contains(words), "{words:?} is not in {found:?}");
+            assert!(faults.contains(expected), "{expected:?} is not in {faults:?}");
         }
     }
 }

@@ -44,23 +44,24 @@ pub fn run(kind: Kind, dir: &Path) -> Result<()> {
     MetadataClient::new(&run, 0).wait_served(TOPIC, super::PARTITIONS)?;
     run.end();
     let since = Stopwatch::start();
-    for (number, (versions, is_killed)) in
+    for (number, (versions, kill_leader)) in
         [(Versions::TWO, false), (Versions::ONE, true), (Versions::ONE, false), (Versions::TWO, true)]
             .into_iter()
             .enumerate()
     {
-        one(&mut nodes, &run, number, versions, is_killed)
-            .with_context(|| format!("{versions:?}, the leader is {}", if is_killed { "killed" } else { "paused" }))?;
+        one(&mut nodes, &run, number, versions, kill_leader).with_context(|| {
+            format!("{versions:?}, the leader is {}", if kill_leader { "killed" } else { "paused" })
+        })?;
     }
     nodes.check_health()?;
     say(&format!(
-        "4 coordinators killed between EndTxn and the markers, all transactions committed ({} ms)",
+        "coordinator killed 4 times between EndTxn and the markers, all transactions committed ({} ms)",
         since.elapsed().as_millis()
     ));
     Ok(())
 }
 
-fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_killed: bool) -> Result<()> {
+fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, kill_leader: bool) -> Result<()> {
     wait_for_coordinator(nodes)?;
     let mut client = Client::new(run, 0, format!("late-{number}"));
     let instance = client.init(versions, 60_000)?;
@@ -76,7 +77,7 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_k
         let reply = client.call(Receiver::Leader(partition), versions.produce, &request, |it| produced(it).0)?;
         ensure!(reply.code == 0, "Produce returned error {}", reply.code);
     }
-    if is_killed {
+    if kill_leader {
         nodes.kill(LEADER)?;
     } else {
         let process = nodes.process(LEADER)?;
@@ -90,7 +91,7 @@ fn one(nodes: &mut Nodes, run: &TestRun, number: usize, versions: Versions, is_k
     let reply = client.call(Receiver::TransactionCoordinator, versions.end, &instance.end(true), |it| it.error_code)?;
     nodes.kill(COORDINATOR)?;
     ensure!(reply.code == 0, "EndTxn returned error {}", reply.code);
-    if is_killed {
+    if kill_leader {
         nodes.spawn(LEADER)?;
     } else {
         nodes.process(LEADER)?.resume();
@@ -129,7 +130,10 @@ fn wait_for_coordinator(nodes: &Nodes) -> Result<()> {
         if all.as_ref().is_ok_and(is_ready) {
             return Ok(());
         }
-        ensure!(since.left_of(super::LIMIT).is_some(), "timed out waiting for full ISRs and leaders: {all:?}");
+        ensure!(
+            since.left_of(super::LIMIT).is_some(),
+            "timed out waiting for full ISRs and preferred leaders: {all:?}"
+        );
         pause::short();
     }
 }

@@ -17,7 +17,7 @@ use crate::rng::Rng;
 
 /// Transaction timeout: longer than most injected outages, but short enough for the test to wait it out.
 const TIMEOUT_MS: i32 = 15_000;
-/// Errors after which a producer has to start again: INVALID_PRODUCER_EPOCH, PRODUCER_FENCED, TRANSACTION_ABORTABLE.
+/// Errors that this test treats as fencing: INVALID_PRODUCER_EPOCH, PRODUCER_FENCED, TRANSACTION_ABORTABLE.
 const FENCED: [i16; 3] = [47, 90, 120];
 const OPTIONS: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };
 
@@ -51,7 +51,7 @@ pub struct Producer<'a> {
     /// True if the producer also commits a group's offsets in its transactions.
     consumes: bool,
     rng: Rng,
-    /// Number of commits of all producers.
+    /// Number of transactions committed by all producers.
     commits: &'a AtomicU64,
     pub transactions: Vec<Transaction>,
 }
@@ -96,10 +96,10 @@ impl<'a> Producer<'a> {
         }
         let ending = Ending::choose(&mut self.rng);
         let commit = ending != Ending::Abort;
-        let request = instance.end(commit);
+        let end_txn = instance.end(commit);
         match ending {
             Ending::Crash => {
-                self.client.send_and_disconnect(Receiver::TransactionCoordinator, self.versions.end, &request);
+                self.client.send_and_disconnect(Receiver::TransactionCoordinator, self.versions.end, &end_txn);
                 self.set_outcome(Outcome::Unknown);
                 return Ok(false);
             }
@@ -114,7 +114,7 @@ impl<'a> Producer<'a> {
             self.rejected("Produce", reply.code)?;
         }
         let reply =
-            self.client.call(Receiver::TransactionCoordinator, self.versions.end, &request, |it| it.error_code)?;
+            self.client.call(Receiver::TransactionCoordinator, self.versions.end, &end_txn, |it| it.error_code)?;
         match reply.code {
             code if ending == Ending::Zombie => self.rejected("EndTxn", code).map(|()| false),
             0 => {
@@ -146,12 +146,12 @@ impl<'a> Producer<'a> {
             records.insert(self.random_partition(), 1 + self.rng.below(5));
         }
         let count: u64 = records.values().sum();
-        let to = consumed.map(|from| Ok::<_, anyhow::Error>((from, from + i64::try_from(count)?))).transpose()?;
+        let range = consumed.map(|from| Ok::<_, anyhow::Error>((from, from + i64::try_from(count)?))).transpose()?;
         self.transactions.push(Transaction {
             producer: self.number,
             number,
             records: records.clone(),
-            consumed: to,
+            consumed: range,
             // Record the transaction as aborted for now: `Self::transaction` updates the outcome after a commit.
             outcome: Outcome::Aborted,
         });
@@ -174,7 +174,7 @@ impl<'a> Producer<'a> {
             }
             *instance.sequences.entry(partition).or_default() += i32::try_from(count)?;
         }
-        let Some((_, to)) = to else { return Ok(true) };
+        let Some((_, to)) = range else { return Ok(true) };
         let group = self.client.id.clone();
         if self.versions.adds {
             let code = self.client.call(coordinator, 3, &instance.add_offsets(&group), |it| it.error_code)?.code;

@@ -8,8 +8,8 @@ use wire::Context;
 
 use crate::partition::Partition;
 
-/// The record and byte counts of one request for one topic. They are summed first, so that the topic's producer list is
-/// locked only once per request.
+/// The record and byte counts of one request for one topic. They are summed over the partitions, so that the topic's
+/// producer list is locked only once per request.
 #[derive(Default)]
 pub struct RequestTraffic {
     produced: Produced,

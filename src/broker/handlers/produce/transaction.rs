@@ -79,8 +79,8 @@ impl Node {
         let mut backoff = FIRST_BACKOFF;
         let results = loop {
             let results = self.verify_transaction(context, &append).await;
-            let is_ending = results.contains(&Err(ErrorCode::ConcurrentTransactions));
-            if !is_ending || !context.lets_leaders_add_partitions() || host::clock::monotonic() >= deadline {
+            let is_previous_ending = results.contains(&Err(ErrorCode::ConcurrentTransactions));
+            if !is_previous_ending || !context.lets_leaders_add_partitions() || host::clock::monotonic() >= deadline {
                 break results;
             }
             host::task::sleep(backoff.min(ms(config.transactions.verification_retry_backoff_ms))).await;

@@ -1,5 +1,5 @@
-//! Applies random metadata changes to two brokers. One broker sees every image and the other skips some; both must end
-//! up in the same state.
+//! Applies random metadata changes to two separate instances of broker 1. One sees every image and the other skips
+//! some; both must end up in the same state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -54,12 +54,12 @@ fn options_that_precede_the_container_command_are_applied() {
     assert!(printed.contains(&format!("{}=true\n", config::CONSOLE_ENABLE)), "{printed}");
 }
 
-/// The options that enable variables such as `${env:NAME}`.
+/// The options that enable placeholders such as `${env:NAME}`.
 const ENV_PROVIDER: &str = "--override config.providers=env \
     --override config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider";
 
 #[test]
-fn providers_and_the_jaas_file_apply_without_a_configuration_file() {
+fn config_providers_and_the_jaas_file_apply_without_a_configuration_file() {
     // The invalid node id makes sure that no node starts.
     let error = ottla(&format!("{ENV_PROVIDER} --override node.id=${{env:ID}}"), &[("ID", "seven")]).unwrap_err();
     assert!(error.contains("seven"), "{error}");

@@ -31,7 +31,7 @@ impl Member {
         fs::read_to_string(&self.output).unwrap().lines().map(|line| line.parse().unwrap()).collect()
     }
 
-    /// Sends a signal, and returns the exit code. Returns `None` after SIGKILL.
+    /// Sends a signal, waits for the process to exit, and returns its exit code. Returns `None` after SIGKILL.
     fn end(&mut self, signal: Signal) -> Option<i32> {
         kill_process(Pid::from_child(&self.process), signal).unwrap();
         self.process.wait().unwrap().code()
@@ -70,9 +70,9 @@ impl Test {
         wait("the assignment", async || {
             let groups = described_groups(&mut cluster, &["readers".to_owned()]).await;
             let members = groups.into_iter().flatten().flat_map(|group| group.members);
-            let mut shares: Vec<usize> = members.map(|member| member.partitions.len()).collect();
-            shares.sort_unstable();
-            shares == expected
+            let mut partition_counts: Vec<usize> = members.map(|member| member.partitions.len()).collect();
+            partition_counts.sort_unstable();
+            partition_counts == expected
         })
         .await;
     }

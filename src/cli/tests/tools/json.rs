@@ -79,7 +79,8 @@ txn terminate copier
 check-config {dir}/server.properties
 ";
 
-/// Commands that fail, each with its expected error code.
+/// Commands that fail, each with its expected error code. `Tools::ottla` runs the bare `topic describe` with an
+/// unreachable address, and `topic list` with a wrong password.
 const FAILING: &[(&str, &str)] = &[
     ("topic describe absent", "UNKNOWN_TOPIC_OR_PARTITION"),
     ("topic describe", "CONNECTION_FAILED"),
@@ -242,14 +243,14 @@ async fn the_output_of_every_command_matches_its_schema() {
     running.stop().await.unwrap();
     let data = tools.dir.path().join("data");
     tools.check(&format!("log verify {}", data.display()));
-    let log = |partition: &str, extension: &str| {
+    let dump_command = |partition: &str, extension: &str| {
         let files = std::fs::read_dir(data.join(partition)).unwrap().map(|file| file.unwrap().path());
         let mut files = files.filter(|file| file.extension().is_some_and(|it| it == extension));
         format!("log dump {}", files.next().unwrap().display())
     };
     let files = [("orders-0", "log"), ("payments-0", "log"), ("payments-0", "txnindex"), ("payments-0", "snapshot")];
     for (partition, extension) in files {
-        tools.check(&log(partition, extension));
+        tools.check(&dump_command(partition, extension));
     }
     let missing: Vec<&String> =
         tools.schemas["commands"].as_object().unwrap().keys().filter(|it| !tools.valid.contains(*it)).collect();

@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
 
-/// A pseudo-terminal. The test types into `screen`, and reads the output from it.
+/// A pseudo-terminal. `screen` is its master end, where the test writes keystrokes and reads the program's output.
 struct Terminal {
     screen: File,
     /// The end that the program uses as stdin and stderr.

@@ -11,7 +11,9 @@ pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
 /// The kind of request that caused a change.
 #[derive(Clone, Copy)]
 pub(super) struct Cause {
+    /// The request cancels a reassignment.
     pub(super) is_cancel: bool,
+    /// The request asks for an unclean leader election.
     pub(super) is_unclean: bool,
 }
 
@@ -22,8 +24,8 @@ pub(super) struct Model {
 }
 
 impl Model {
-    /// Applies one metadata record. `up_to_date` lists the members of the proposed ISR, which have caught up with the
-    /// leader. For a broker registration, it lists the broker if its shutdown was clean.
+    /// Applies one metadata record. For an ISR change, `up_to_date` lists the members of the proposed ISR, which have
+    /// caught up with the leader. For a broker registration, it lists the broker if its shutdown was clean.
     pub(super) fn apply(
         &mut self,
         before: &Image,
@@ -38,8 +40,8 @@ impl Model {
             }
             Record::PartitionChange(it) => {
                 let at = (it.topic_id, it.partition_id);
-                let of = |image: &Image| image.topic_by_id(at.0).unwrap().partitions[&at.1].clone();
-                let (old, new) = (of(before), of(after));
+                let partition_in = |image: &Image| image.topic_by_id(at.0).unwrap().partitions[&at.1].clone();
+                let (old, new) = (partition_in(before), partition_in(after));
                 let entered = new.isr.iter().filter(|id| up_to_date.contains(id) && !old.isr.contains(id));
                 assert!(
                     entered.clone().all(|id| after.is_active(*id)),
@@ -58,8 +60,8 @@ impl Model {
             }
             _ => {}
         }
-        let of_all = after.config(&ConfigResource::new(ResourceType::BROKER, ""));
-        let default = of_all.and_then(|keys| keys.get("min.insync.replicas")).map(String::as_str);
+        let cluster_defaults = after.config(&ConfigResource::new(ResourceType::BROKER, ""));
+        let default = cluster_defaults.and_then(|keys| keys.get("min.insync.replicas")).map(String::as_str);
         for topic in after.topics() {
             let min = after.topic_config(&topic.name, "min.insync.replicas").or(default);
             let min = min.map_or(1, |it| it.parse().unwrap());
@@ -91,13 +93,13 @@ impl Model {
             return;
         }
         let is_clean = [&*old.isr, &*old.elr, up_to_date].concat().contains(&new.leader);
-        let last_leader = old.last_known_elr == [new.leader] && new.elr.is_empty();
+        let is_last_known_leader = old.last_known_elr == [new.leader] && new.elr.is_empty();
         if is_clean && !new.recovering {
             assert!(holders.contains(&new.leader), "a clean election should lose nothing: {holders:?} {old:?} {new:?}");
             return;
         }
         assert!(
-            unclean_allowed || last_leader || old.recovering,
+            unclean_allowed || is_last_known_leader || old.recovering,
             "an unclean election should happen only where allowed: {old:?} {new:?}"
         );
         assert!(new.recovering || is_cancel, "an uncleanly elected leader should be recovering: {old:?} {new:?}");

@@ -97,7 +97,7 @@ impl ControllerNode {
     ) -> ConfigResults {
         let rights = self.authorization(context);
         let mut seen = BTreeSet::new();
-        let twice: BTreeSet<ConfigResource> =
+        let duplicates: BTreeSet<ConfigResource> =
             resources.iter().map(|(resource, _)| resource).filter(|it| !seen.insert(*it)).cloned().collect();
         // Record each resource's authorization error, if any, so that these errors and the controller's results can be
         // merged in the order of the request.
@@ -105,18 +105,18 @@ impl ControllerNode {
         let resources = resources.into_iter().filter(|(resource, _)| {
             // Skip authorization for duplicate resources: the controller rejects them as duplicates.
             let check = || rights.check_configs(AclOperation::AlterConfigs, resource.kind, &resource.name);
-            let error = if twice.contains(resource) { None } else { check().err() };
+            let error = if duplicates.contains(resource) { None } else { check().err() };
             let is_authorized = error.is_none();
             errors.push(error.map(|error| (resource.clone(), Err(error))));
             is_authorized
         });
         let resources: Vec<_> = resources.collect();
-        let requested: Vec<ConfigResource> = resources.iter().map(|(resource, _)| resource.clone()).collect();
+        let submitted: Vec<ConfigResource> = resources.iter().map(|(resource, _)| resource.clone()).collect();
         let results = match self.submit(event(resources)).await {
             Ok(Reply::AlterConfigs(results)) => results,
             other => {
                 let reject = |resource| (resource, Err(submit_error(context, &other)));
-                requested.into_iter().map(reject).collect()
+                submitted.into_iter().map(reject).collect()
             }
         };
         let to_result = |(resource, result): (ConfigResource, Result<(), ApiError>)| match result {

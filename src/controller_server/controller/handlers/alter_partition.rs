@@ -29,7 +29,7 @@ impl Handle<AlterPartitionRequest> for ControllerNode {
         }
         let response = AlterPartitionResponse::default();
         match self.submit(Event::AlterPartition(AlterPartition { broker, epoch, partitions })).await {
-            Ok(Reply::AlterPartition(Ok(altered))) => response.with_topics(by_topic(altered)),
+            Ok(Reply::AlterPartition(Ok(results))) => response.with_topics(by_topic(results)),
             Ok(Reply::AlterPartition(Err(error))) => response.with_error_code(error.code.code()),
             _ => response.with_error_code(ErrorCode::NotController.code()),
         }
@@ -39,22 +39,22 @@ impl Handle<AlterPartitionRequest> for ControllerNode {
 
 fn new_isr(topic_id: TopicId, partition: RequestedPartition) -> NewIsr {
     // Only one of the two ISR lists is set, depending on the request version. v2 sends no broker epochs, so use -1.
-    let unknown = partition.new_isr.into_iter().map(|id| (NodeId(id.0), BrokerEpoch(-1)));
-    let known = |state: BrokerState| (NodeId(state.broker_id.0), BrokerEpoch(state.broker_epoch));
+    let without_epochs = partition.new_isr.into_iter().map(|id| (NodeId(id.0), BrokerEpoch(-1)));
+    let with_epoch = |state: BrokerState| (NodeId(state.broker_id.0), BrokerEpoch(state.broker_epoch));
     NewIsr {
         topic_id,
         partition: PartitionIndex(partition.partition_index),
         leader_epoch: LeaderEpoch(partition.leader_epoch),
         partition_epoch: PartitionEpoch(partition.partition_epoch),
-        isr: unknown.chain(partition.new_isr_with_epochs.into_iter().map(known)).collect(),
+        isr: without_epochs.chain(partition.new_isr_with_epochs.into_iter().map(with_epoch)).collect(),
         recovering: partition.leader_recovery_state == 1,
     }
 }
 
 /// Groups the results by topic. The results are in request order, so the partitions of a topic are consecutive.
-fn by_topic(altered: Vec<AlterPartitionResult>) -> Vec<TopicData> {
+fn by_topic(results: Vec<AlterPartitionResult>) -> Vec<TopicData> {
     let mut topics: Vec<TopicData> = Vec::new();
-    for altered_partition in altered {
+    for altered_partition in results {
         let partition = PartitionData::default().with_partition_index(altered_partition.partition.0);
         let partition = match altered_partition.result {
             Ok(state) => partition

@@ -62,7 +62,7 @@ impl Handle<AlterPartitionReassignmentsRequest> for ControllerNode {
     }
 }
 
-/// The response with one error for all partitions.
+/// Returns a response with `error` at the top level and on every partition.
 fn reject(request: AlterPartitionReassignmentsRequest, error: &ApiError) -> AlterPartitionReassignmentsResponse {
     let (code, message) = (error.code.code(), text_or_null(error.message.clone()));
     let topics = request.topics.into_iter().map(|topic| {

@@ -42,21 +42,19 @@ impl Handle<AlterUserScramCredentialsRequest> for ControllerNode {
                 })
                 .collect(),
         };
-        let reject = |error: ApiError| users.into_iter().map(|user| (user, Err(error.clone()))).collect();
+        let reject_all = |error: ApiError| users.into_iter().map(|user| (user, Err(error.clone()))).collect();
         let results = match self.authorization(context).check_cluster(AclOperation::Alter) {
-            Err(error) => reject(error),
+            Err(error) => reject_all(error),
             Ok(()) => match self.submit(Event::AlterScramCredentials(event)).await {
                 Ok(Reply::AlterScramCredentials(results)) => results,
-                other => reject(submit_error(context, &other)),
+                other => reject_all(submit_error(context, &other)),
             },
         };
         let results = results.into_iter().map(|(user, result)| {
-            let response = AlterUserScramCredentialsResult::default().with_user(text(user)).with_error_message(None);
+            let entry = AlterUserScramCredentialsResult::default().with_user(text(user)).with_error_message(None);
             match result {
-                Ok(()) => response,
-                Err(error) => {
-                    response.with_error_code(error.code.code()).with_error_message(text_or_null(error.message))
-                }
+                Ok(()) => entry,
+                Err(error) => entry.with_error_code(error.code.code()).with_error_message(text_or_null(error.message)),
             }
         });
         AlterUserScramCredentialsResponse::default().with_results(results.collect()).into()

@@ -23,7 +23,7 @@ impl Handle<AssignReplicasToDirsRequest> for ControllerNode {
         for directory in &request.directories {
             for topic in &directory.topics {
                 let (dir, topic_id) = (DirectoryId::from(directory.id), TopicId::from(topic.topic_id));
-                replicas.extend(topic.partitions.iter().map(|at| (dir, topic_id, PartitionIndex(at.partition_index))));
+                replicas.extend(topic.partitions.iter().map(|it| (dir, topic_id, PartitionIndex(it.partition_index))));
             }
         }
         let (broker, epoch) = (NodeId(request.broker_id.0), BrokerEpoch(request.broker_epoch));
@@ -34,7 +34,7 @@ impl Handle<AssignReplicasToDirsRequest> for ControllerNode {
             _ => return response.with_error_code(ErrorCode::NotController.code()).into(),
         };
         let mut results = results.into_iter();
-        let mut code = || match results.next() {
+        let mut next_code = || match results.next() {
             Some(Ok(())) => 0,
             Some(Err(error)) => error.code.code(),
             None => ErrorCode::UnknownServerError.code(),
@@ -43,8 +43,8 @@ impl Handle<AssignReplicasToDirsRequest> for ControllerNode {
         for directory in request.directories {
             let mut topics = Vec::with_capacity(directory.topics.len());
             for topic in directory.topics {
-                let partitions = topic.partitions.into_iter().map(|at| {
-                    PartitionData::default().with_partition_index(at.partition_index).with_error_code(code())
+                let partitions = topic.partitions.into_iter().map(|it| {
+                    PartitionData::default().with_partition_index(it.partition_index).with_error_code(next_code())
                 });
                 let partitions = partitions.collect();
                 topics.push(TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions));

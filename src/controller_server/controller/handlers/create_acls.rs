@@ -20,16 +20,16 @@ impl Handle<CreateAclsRequest> for ControllerNode {
         request: CreateAclsRequest,
     ) -> HandlerResponse<CreateAclsResponse, FileSlice> {
         let count = request.creations.len();
-        let all = |error: ApiError| respond((0..count).map(|_| Err(error.clone())));
+        let fail_all = |error: ApiError| respond((0..count).map(|_| Err(error.clone())));
         if let Err(error) = self.authorization(context).check_cluster(AclOperation::Alter) {
-            return all(error).into();
+            return fail_all(error).into();
         }
         if self.authorizer.is_none() {
-            return all(no_authorizer()).into();
+            return fail_all(no_authorizer()).into();
         }
         let acls: Vec<Acl> = request.creations.into_iter().map(to_acl).collect();
         if !acls.iter().all(is_binding) {
-            return all(ApiError::code(ErrorCode::UnknownServerError)).into();
+            return fail_all(ApiError::code(ErrorCode::UnknownServerError)).into();
         }
         let checked: Vec<Result<(), ApiError>> = acls.iter().map(check_name).collect();
         let valid = acls.into_iter().zip(&checked).filter(|(_, result)| result.is_ok());
@@ -39,7 +39,7 @@ impl Handle<CreateAclsRequest> for ControllerNode {
                 let mut results = results.into_iter();
                 respond(checked.into_iter().map(|it| it.and_then(|()| results.next().unwrap_or(Ok(()))))).into()
             }
-            other => all(submit_error(context, &other)).into(),
+            other => fail_all(submit_error(context, &other)).into(),
         }
     }
 }

@@ -24,7 +24,7 @@ impl Handle<CreateTopicsRequest> for ControllerNode {
         let rights = self.authorization(context);
         let denied = match rights.cluster_or_resource(AclOperation::Create) {
             true => BTreeSet::new(),
-            // Skip authorization for `__cluster_metadata`: the controller rejects that name with a different error.
+            // Skip authorization for `__cluster_metadata`: the controller rejects that name with INVALID_REQUEST.
             false => {
                 let names = request.topics.iter().map(|topic| topic.name.as_str());
                 rights.denied_topics(AclOperation::Create, names.filter(|name| *name != METADATA_TOPIC))
@@ -33,9 +33,9 @@ impl Handle<CreateTopicsRequest> for ControllerNode {
         let topics: Vec<CreatableTopic> =
             request.topics.into_iter().filter(|topic| !denied.contains(topic.name.as_str())).collect();
         let names: Vec<_> = topics.iter().map(|topic| topic.name.clone()).collect();
-        let describes = |name: &str| rights.lists(AclOperation::DescribeConfigs, ResourceType::Topic, name);
+        let may_describe = |name: &str| rights.lists(AclOperation::DescribeConfigs, ResourceType::Topic, name);
         let event = CreateTopics {
-            topics: topics.into_iter().map(|topic| new_topic(topic, describes)).collect(),
+            topics: topics.into_iter().map(|topic| new_topic(topic, may_describe)).collect(),
             validate_only: request.validate_only,
             seed: host::random::below(u64::MAX),
         };
@@ -58,9 +58,9 @@ impl Handle<CreateTopicsRequest> for ControllerNode {
     }
 }
 
-/// Converts a requested topic to a [`NewTopic`]. `describes` returns true if the client may see the configuration of
+/// Converts a requested topic to a [`NewTopic`]. `may_describe` returns true if the client may see the configuration of
 /// the topic.
-fn new_topic(topic: CreatableTopic, describes: impl Fn(&str) -> bool) -> NewTopic {
+fn new_topic(topic: CreatableTopic, may_describe: impl Fn(&str) -> bool) -> NewTopic {
     let assignments = topic.assignments.into_iter().map(|assignment| {
         let replicas = assignment.broker_ids.into_iter().map(|id| NodeId(id.0)).collect();
         (assignment.partition_index, replicas)
@@ -73,7 +73,7 @@ fn new_topic(topic: CreatableTopic, describes: impl Fn(&str) -> bool) -> NewTopi
         replication_factor: topic.replication_factor,
         assignments: assignments.collect(),
         configs: configs.collect(),
-        describable: describes(&topic.name),
+        describable: may_describe(&topic.name),
     }
 }
 

@@ -88,9 +88,9 @@ impl Handle<RenewDelegationTokenRequest> for ControllerNode {
         context: &Context,
         request: RenewDelegationTokenRequest,
     ) -> HandlerResponse<RenewDelegationTokenResponse, FileSlice> {
-        let (error, time) =
+        let (error, expiry) =
             self.change_token(context, &request.hmac, request.renew_period_ms, Event::RenewDelegationToken).await;
-        RenewDelegationTokenResponse::default().with_error_code(error.code()).with_expiry_timestamp_ms(time).into()
+        RenewDelegationTokenResponse::default().with_error_code(error.code()).with_expiry_timestamp_ms(expiry).into()
     }
 }
 
@@ -100,10 +100,10 @@ impl Handle<ExpireDelegationTokenRequest> for ControllerNode {
         context: &Context,
         request: ExpireDelegationTokenRequest,
     ) -> HandlerResponse<ExpireDelegationTokenResponse, FileSlice> {
-        let (error, time) = self
+        let (error, expiry) = self
             .change_token(context, &request.hmac, request.expiry_time_period_ms, Event::ExpireDelegationToken)
             .await;
-        ExpireDelegationTokenResponse::default().with_error_code(error.code()).with_expiry_timestamp_ms(time).into()
+        ExpireDelegationTokenResponse::default().with_error_code(error.code()).with_expiry_timestamp_ms(expiry).into()
     }
 }
 
@@ -114,7 +114,7 @@ impl ControllerNode {
         context: &Context,
         hmac: &[u8],
         period_ms: i64,
-        event: fn(ChangeDelegationToken) -> Event,
+        to_event: fn(ChangeDelegationToken) -> Event,
     ) -> (ErrorCode, i64) {
         if !may_request_tokens(context.session()) {
             return (ErrorCode::DelegationTokenRequestNotAllowed, -1);
@@ -124,8 +124,8 @@ impl ControllerNode {
         }
         let requester = context.session().principal.clone();
         let token_id = self.tokens.find(&self.image(), hmac);
-        match self.submit(event(ChangeDelegationToken { token_id, requester, period_ms })).await {
-            Ok(Reply::DelegationTokenExpiration(Ok(time))) => (ErrorCode::None, time.0),
+        match self.submit(to_event(ChangeDelegationToken { token_id, requester, period_ms })).await {
+            Ok(Reply::DelegationTokenExpiration(Ok(expiry))) => (ErrorCode::None, expiry.0),
             Ok(Reply::DelegationTokenExpiration(Err(error))) => (error, 0),
             other => (submit_error(context, &other).code, 0),
         }

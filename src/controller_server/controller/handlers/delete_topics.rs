@@ -40,8 +40,8 @@ impl Handle<DeleteTopicsRequest> for ControllerNode {
         let mut throttle_time = Duration::ZERO;
         // Check `delete.topic.enable` before authorization, as Apache Kafka does.
         let results: Vec<DeleteTopicResult> = if !self.config.topics.delete_enable {
-            let known = context.knows_deletion_disabled();
-            let error = if known { ErrorCode::TopicDeletionDisabled } else { ErrorCode::InvalidRequest };
+            let knows_error = context.knows_deletion_disabled();
+            let error = if knows_error { ErrorCode::TopicDeletionDisabled } else { ErrorCode::InvalidRequest };
             reject_all(topics, ApiError::code(error))
         } else {
             let (topics, mut results) = self.deletable_topics(context, topics);
@@ -74,8 +74,9 @@ impl ControllerNode {
     /// Checks the client's ACLs. Returns the topics to pass to the controller, and errors for the rest. An error
     /// includes the topic's name only if the client may describe the topic, or sent the name itself.
     ///
-    /// Topics that are missing from the committed metadata are rejected here. The controller's state machine also sees
-    /// uncommitted topics, so passing them on could delete a new topic without an ACL check.
+    /// Unless the client has the Delete permission on the cluster, topics that are missing from the committed metadata
+    /// are rejected here. The controller's state machine also sees uncommitted topics, so passing them on could delete
+    /// a new topic without an ACL check.
     fn deletable_topics(&self, context: &Context, topics: Vec<TopicRef>) -> (Vec<TopicRef>, Vec<DeleteTopicResult>) {
         let rights = self.authorization(context);
         if rights.cluster_or_resource(AclOperation::Delete) {
@@ -85,7 +86,7 @@ impl ControllerNode {
         let (image, mut denied) = (self.image(), Vec::new());
         let mut seen = BTreeSet::new();
         let duplicates: BTreeSet<TopicRef> = topics.iter().filter(|topic| !seen.insert(*topic)).cloned().collect();
-        let reject = |name: Option<String>, id| {
+        let unauthorized = |name: Option<String>, id| {
             let error = ApiError::new(ErrorCode::TopicAuthorizationFailed, "Topic authorization failed.");
             DeleteTopicResult { name, id, result: Err(error) }
         };
@@ -94,28 +95,28 @@ impl ControllerNode {
             let error = if is_active { topic.unknown_error() } else { not_controller(context) };
             DeleteTopicResult { name: topic.name.clone(), id: topic.id, result: Err(error) }
         };
-        let is_deletable = |topic: &TopicRef| {
+        let should_submit = |topic: &TopicRef| {
             // Skip authorization for duplicate and invalid entries: the controller rejects them.
             if duplicates.contains(topic) || topic.name.is_some() != topic.id.is_zero() {
                 return true;
             }
-            let known = image.topic_by_id(topic.id).map(|topic| topic.name.to_string());
-            let Some(name) = topic.name.clone().or(known) else {
+            let name_from_id = image.topic_by_id(topic.id).map(|topic| topic.name.to_string());
+            let Some(name) = topic.name.clone().or(name_from_id) else {
                 denied.push(unknown(topic));
                 return false;
             };
-            let is_described = rights.topic(AclOperation::Describe, &name);
+            let may_describe = rights.topic(AclOperation::Describe, &name);
             let exists = topic.name.is_none() || image.topic(&name).is_some();
-            if is_described && !exists {
+            if may_describe && !exists {
                 denied.push(unknown(topic));
                 return false;
             }
-            if is_described && rights.topic(AclOperation::Delete, &name) {
+            if may_describe && rights.topic(AclOperation::Delete, &name) {
                 return true;
             }
-            denied.push(reject((is_described || topic.name.is_some()).then_some(name), topic.id));
+            denied.push(unauthorized((may_describe || topic.name.is_some()).then_some(name), topic.id));
             false
         };
-        (topics.into_iter().filter(is_deletable).collect(), denied)
+        (topics.into_iter().filter(should_submit).collect(), denied)
     }
 }

@@ -17,8 +17,8 @@ impl Handle<DescribeConfigsRequest> for ControllerNode {
         request: DescribeConfigsRequest,
     ) -> HandlerResponse<DescribeConfigsResponse, FileSlice> {
         let image = self.image();
-        let (cluster, own) = dynamic_configs(&image, self.id());
-        let effective = match self.config.with_dynamic(&cluster, &own) {
+        let (cluster_wide, per_node) = dynamic_configs(&image, self.id());
+        let effective = match self.config.with_dynamic(&cluster_wide, &per_node) {
             Ok((effective, _)) => Arc::new(effective),
             Err(error) => {
                 warn!(%error, "ignoring the dynamic broker configuration: it is invalid");

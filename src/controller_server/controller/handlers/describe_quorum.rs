@@ -25,19 +25,19 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
         context: &Context,
         request: DescribeQuorumRequest,
     ) -> HandlerResponse<DescribeQuorumResponse, FileSlice> {
-        let has_messages = context.has_quorum_nodes();
+        let has_v2_fields = context.has_quorum_nodes();
         let response = DescribeQuorumResponse::default();
         if !self.authorization(context).cluster(AclOperation::Describe) {
             let response = response.with_error_code(ErrorCode::ClusterAuthorizationFailed.code());
-            return if has_messages { response.with_error_message(Some(text(DENIED))) } else { response }.into();
+            return if has_v2_fields { response.with_error_message(Some(text(DENIED))) } else { response }.into();
         }
         if !is_the_quorum(&request.topics) {
             let unknown_topic = |topic: RequestedTopic| {
-                let partitions = topic.partitions.into_iter().map(|at| {
+                let partitions = topic.partitions.into_iter().map(|partition| {
                     let response = PartitionData::default()
-                        .with_partition_index(at.partition_index)
+                        .with_partition_index(partition.partition_index)
                         .with_error_code(ErrorCode::UnknownTopicOrPartition.code());
-                    if has_messages { response.with_error_message(Some(text(NO_TOPIC))) } else { response }
+                    if has_v2_fields { response.with_error_message(Some(text(NO_TOPIC))) } else { response }
                 });
                 TopicData::default().with_topic_name(topic.topic_name).with_partitions(partitions.collect())
             };
@@ -46,11 +46,11 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
         let Some(quorum) = self.quorum.as_ref().and_then(|quorum| quorum.describe()) else {
             let error = ErrorCode::NotLeaderOrFollower;
             let response = response.with_error_code(error.code());
-            return if has_messages { response.with_error_message(Some(text(NO_LEADER))) } else { response }.into();
+            return if has_v2_fields { response.with_error_message(Some(text(NO_LEADER))) } else { response }.into();
         };
-        let partition = self.describe(&quorum, has_messages);
+        let partition = self.describe(&quorum, has_v2_fields);
         let topic = TopicData::default().with_topic_name(text(METADATA_TOPIC).into()).with_partitions(vec![partition]);
-        let nodes = match has_messages {
+        let nodes = match has_v2_fields {
             true => quorum.voters.iter().map(|voter| self.quorum_node(voter.id)).collect(),
             false => Vec::new(),
         };
@@ -60,7 +60,7 @@ impl Handle<DescribeQuorumRequest> for ControllerNode {
 
 fn is_the_quorum(topics: &[RequestedTopic]) -> bool {
     matches!(topics, [topic] if topic.topic_name.as_str() == METADATA_TOPIC
-        && matches!(topic.partitions.as_slice(), [at] if at.partition_index == 0))
+        && matches!(topic.partitions.as_slice(), [partition] if partition.partition_index == 0))
 }
 
 impl ControllerNode {

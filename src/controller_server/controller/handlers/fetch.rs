@@ -43,13 +43,13 @@ impl Handle<FetchRequest> for ControllerNode {
         let (Some(partition), Some(this)) = (partition, self.me.upgrade()) else {
             return response.with_error_code(ErrorCode::InvalidRequest.code()).into();
         };
-        let reader = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
+        let observer = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
         // Ignore `partition_max_bytes`: Apache Kafka's observers leave it at 0.
         let max_bytes = request.max_bytes.max(0) as usize;
         let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into()).min(MAX_WAIT);
         let deadline = host::clock::monotonic().plus(wait);
         HandlerResponse::from_future(async move {
-            let (partition, leader) = this.read(reader, &partition, max_bytes.min(MAX_BYTES), deadline).await;
+            let (partition, leader) = this.read(observer, &partition, max_bytes.min(MAX_BYTES), deadline).await;
             let topic = FetchableTopicResponse::default()
                 .with_topic_id(Uuid::METADATA_TOPIC.0)
                 .with_partitions(vec![partition]);
@@ -66,7 +66,7 @@ impl Handle<FetchRequest> for ControllerNode {
 impl ControllerNode {
     async fn read(
         &self,
-        reader: NodeId,
+        observer: NodeId,
         partition: &FetchPartition,
         max_bytes: usize,
         deadline: Instant,
@@ -76,36 +76,36 @@ impl ControllerNode {
         let mut status = self.status.clone();
         let mut images = self.images.clone();
         loop {
-            let now = status.borrow_and_update().clone();
-            let end = images.borrow_and_update().end;
+            let state = status.borrow_and_update().clone();
+            let applied_end = images.borrow_and_update().end;
             let leader = LeaderIdAndEpoch::default()
-                .with_leader_id(BrokerId(now.leader.unwrap_or(NodeId::NONE).0))
-                .with_leader_epoch(now.epoch.0);
+                .with_leader_id(BrokerId(state.leader.unwrap_or(NodeId::NONE).0))
+                .with_leader_epoch(state.epoch.0);
             let response = response.clone().with_current_leader(leader);
             let reject = |error: ErrorCode| {
                 let response = response.clone().with_error_code(error.code()).with_high_watermark(-1);
-                (response.with_log_start_offset(-1).with_records(None), now.leader)
+                (response.with_log_start_offset(-1).with_records(None), state.leader)
             };
             let quorum = match &self.quorum {
-                Some(quorum) if now.leader == Some(self.id()) => quorum.clone(),
+                Some(quorum) if state.leader == Some(self.id()) => quorum.clone(),
                 _ => return reject(ErrorCode::NotLeaderOrFollower),
             };
-            if partition.current_leader_epoch > now.epoch.0 {
+            if partition.current_leader_epoch > state.epoch.0 {
                 return reject(ErrorCode::UnknownLeaderEpoch);
             }
-            if partition.current_leader_epoch >= 0 && partition.current_leader_epoch < now.epoch.0 {
+            if partition.current_leader_epoch >= 0 && partition.current_leader_epoch < state.epoch.0 {
                 return reject(ErrorCode::FencedLeaderEpoch);
             }
             // A new leader may not have applied all committed records yet, so an observer that already has them would
             // appear to diverge. Park the fetch until this node has caught up and become the active controller.
             // Returning an error instead would make the observer back off.
-            if !now.active {
+            if !state.active {
                 if host::task::timeout_at(deadline, status.changed()).await.is_ok_and(|changed| changed.is_ok()) {
                     continue;
                 }
                 let (fetched, unknown) = (Fetched::Batches(Bytes::new()), Offset(-1));
                 let empty = MetadataFetch { fetched, log_start: unknown, high_watermark: unknown };
-                return (with_fetched(response, empty), now.leader);
+                return (with_fetched(response, empty), state.leader);
             }
             let read = host::task::blocking(move || quorum.fetch(from, epoch, max_bytes)).await;
             let fetch = match read {
@@ -115,18 +115,18 @@ impl ControllerNode {
                     return reject(ErrorCode::KafkaStorageError);
                 }
             };
-            if reader.0 >= 0 {
-                let key = (reader, DirectoryId::from(partition.replica_directory_id));
-                self.observers.lock().record_fetch(now.epoch, key, (from, fetch.high_watermark), host::clock::now());
+            if observer.0 >= 0 {
+                let key = (observer, DirectoryId::from(partition.replica_directory_id));
+                self.observers.lock().record_fetch(state.epoch, key, (from, fetch.high_watermark), host::clock::now());
             }
-            let nothing = matches!(&fetch.fetched, Fetched::Batches(bytes) if bytes.is_empty());
-            if !nothing || host::clock::monotonic() >= deadline {
-                return (with_fetched(response, fetch), now.leader);
+            let is_empty = matches!(&fetch.fetched, Fetched::Batches(bytes) if bytes.is_empty());
+            if !is_empty || host::clock::monotonic() >= deadline {
+                return (with_fetched(response, fetch), state.leader);
             }
             tokio::select! {
                 biased;
-                _ = images.wait_for(|applied| applied.end > end) => {}
-                _ = status.wait_for(|status| status.leader != now.leader || status.epoch != now.epoch) => {}
+                _ = images.wait_for(|applied| applied.end > applied_end) => {}
+                _ = status.wait_for(|status| status.leader != state.leader || status.epoch != state.epoch) => {}
                 () = host::task::sleep_until(deadline) => {}
             }
         }

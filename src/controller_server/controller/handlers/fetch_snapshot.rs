@@ -83,7 +83,7 @@ impl ControllerNode {
             Ok(Err(FetchError::NoSnapshot)) => error_response(ErrorCode::SnapshotNotFound),
             Ok(Err(FetchError::Position(_))) => error_response(ErrorCode::PositionOutOfRange),
             failed => {
-                tracing::error!(?failed, "a snapshot of the metadata cannot be read");
+                tracing::error!(?failed, "cannot read a metadata snapshot");
                 error_response(ErrorCode::KafkaStorageError)
             }
         }

@@ -35,9 +35,9 @@ impl Handle<ListPartitionReassignmentsRequest> for ControllerNode {
                 .into();
         }
         if !self.is_active() {
-            let error = not_controller(context).code.code();
+            let error_code = not_controller(context).code.code();
             return ListPartitionReassignmentsResponse::default()
-                .with_error_code(error)
+                .with_error_code(error_code)
                 .with_error_message(None)
                 .into();
         }
@@ -73,6 +73,6 @@ fn ongoing<'a>(
                 .with_removing_replicas(ids(&partition.removing_replicas))
         })
         .collect();
-    let topic = || OngoingTopicReassignment::default().with_name(topic_name(&topic.name));
-    (!reassignments.is_empty()).then(|| topic().with_partitions(reassignments))
+    let response_topic = || OngoingTopicReassignment::default().with_name(topic_name(&topic.name));
+    (!reassignments.is_empty()).then(|| response_topic().with_partitions(reassignments))
 }

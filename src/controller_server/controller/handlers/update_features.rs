@@ -37,6 +37,7 @@ impl Handle<UpdateFeaturesRequest> for ControllerNode {
         let event = UpdateFeatures {
             updates: updates.collect(),
             validate_only: request.validate_only,
+            // `kraft.version` is 0 if static voters are configured, and 1 otherwise.
             kraft_version: i16::from(self.config.voters.is_empty()),
             voters: self.quorum.iter().flat_map(|quorum| quorum.voters().iter().copied()).collect(),
         };
@@ -50,8 +51,8 @@ impl Handle<UpdateFeaturesRequest> for ControllerNode {
             Ok(()) if context.has_feature_results() => {
                 let results = request.feature_updates.into_iter().map(|update| {
                     // On success, send the name of `Errors.NONE` as the error message, as Kafka does.
-                    let none = Some(StrBytes::from_static_str("NONE"));
-                    UpdatableFeatureResult::default().with_feature(update.feature).with_error_message(none)
+                    let message = Some(StrBytes::from_static_str("NONE"));
+                    UpdatableFeatureResult::default().with_feature(update.feature).with_error_message(message)
                 });
                 response.with_results(results.collect())
             }

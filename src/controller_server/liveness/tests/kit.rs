@@ -171,7 +171,7 @@ impl FakeBroker {
     pub fn start_at(behavior: Behavior, port: u16) -> Self {
         let listener = Listener::bind((Ipv4Addr::LOCALHOST, port).into(), SocketOptions::default()).unwrap();
         let address = listener.local_addr().unwrap();
-        let (observed, watched) = watch::channel(Observed::default());
+        let (observed, receiver) = watch::channel(Observed::default());
         let observed = Arc::new(observed);
         let task = host::task::spawn(async move {
             let mut connections = JoinSet::new();
@@ -196,7 +196,7 @@ impl FakeBroker {
                 });
             }
         });
-        Self { address, observed: watched, task }
+        Self { address, observed: receiver, task }
     }
 
     pub fn end_point(&self) -> BrokerEndpoint {
@@ -204,7 +204,7 @@ impl FakeBroker {
     }
 
     pub async fn until_seen(&mut self, condition: impl FnMut(&Observed) -> bool) -> Observed {
-        *timeout(TEST_TIMEOUT, self.observed.wait_for(condition)).await.expect("the counters should match").unwrap()
+        *timeout(TEST_TIMEOUT, self.observed.wait_for(condition)).await.expect("the condition should hold").unwrap()
     }
 
     /// Closes the listener and all connections, as SIGKILL does.

@@ -51,8 +51,8 @@ impl Builder {
         let mut topics = BTreeMap::new();
         for (number, member) in spec.members.values().enumerate() {
             for topic in member.topics.iter() {
-                let none = || Topic { subscribers: vec![], owners: vec![None; spec.count(*topic) as usize] };
-                topics.entry(*topic).or_insert_with(none).subscribers.push(number);
+                let unassigned = || Topic { subscribers: vec![], owners: vec![None; spec.count(*topic) as usize] };
+                topics.entry(*topic).or_insert_with(unassigned).subscribers.push(number);
             }
         }
         let mut loads = vec![0; spec.members.len()];
@@ -106,8 +106,8 @@ impl Builder {
         if balancer.imbalance(&self.loads) <= 1 {
             return 0;
         }
-        // Collect the partitions that each member can give away; the highest-numbered one moves first. Partitions that
-        // a member receives in this round are not included.
+        // Collect the partitions that each member can give away; the highest-numbered one moves first. The lists are
+        // built only once, so no partition moves twice in a round.
         let mut giveable = BTreeMap::<usize, Vec<usize>>::new();
         for (partition, owner) in topic.owners.iter().enumerate() {
             if let Some(owner) = owner {
@@ -139,9 +139,9 @@ impl Builder {
     fn in_order(&self, wanted: impl Fn(&Topic) -> bool) -> Vec<TopicId> {
         let mut topics: Vec<_> = self.topics.iter().filter(|(_, topic)| wanted(topic)).collect();
         topics.sort_by(|(id, topic), (other_id, other)| {
-            let share = |topic: &Topic| topic.owners.len() as f64 / topic.subscribers.len() as f64;
-            let by_share = share(other).partial_cmp(&share(topic)).unwrap_or(Ordering::Equal);
-            by_share
+            let per_subscriber = |topic: &Topic| topic.owners.len() as f64 / topic.subscribers.len() as f64;
+            let by_ratio = per_subscriber(other).partial_cmp(&per_subscriber(topic)).unwrap_or(Ordering::Equal);
+            by_ratio
                 .then(topic.subscribers.len().cmp(&other.subscribers.len()))
                 .then(signed(**id).cmp(&signed(**other_id)))
         });

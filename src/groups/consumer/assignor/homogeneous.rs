@@ -1,7 +1,7 @@
 //! The `uniform` assignor for members with identical subscriptions (`UniformHomogeneousAssignmentBuilder`).
 //!
-//! Members keep their partitions up to a fair quota, and the rest go to members that are below quota. Balance comes
-//! before stickiness: partition counts differ by at most one between members.
+//! Members keep their partitions up to a fair quota. The remaining partitions go to members that are below quota.
+//! Balance comes before stickiness: partition counts differ by at most one between members.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,34 +19,34 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
     let total: i64 = topics.iter().map(|topic| i64::from(spec.count(*topic))).sum();
     let members = spec.members.len() as i64;
     let quota = total / members;
-    let mut with_extra = total % members;
+    let mut extras_left = total % members;
 
-    let mut shares = GroupAssignment::new();
+    let mut assignments = GroupAssignment::new();
     let mut unfilled = Vec::new();
-    for (left, (id, member)) in (1..=members).rev().zip(&spec.members) {
-        let mut extra = with_extra > 0;
+    for (members_left, (id, member)) in (1..=members).rev().zip(&spec.members) {
+        let mut extra = extras_left > 0;
         let mut room = quota + i64::from(extra);
-        shares.insert(id.clone(), keep_assigned(member, &mut room, &mut free));
+        assignments.insert(id.clone(), keep_assigned(member, &mut room, &mut free));
         // If the partitions do not divide evenly, some members get an extra one. If this member does not already own an
         // extra partition, leave the extra to a later member, unless all remaining members must take one.
-        if room > 0 && extra && left > with_extra {
+        if room > 0 && extra && members_left > extras_left {
             room -= 1;
             extra = false;
         }
         if room > 0 {
             unfilled.push((id.clone(), room));
         }
-        with_extra -= i64::from(extra);
+        extras_left -= i64::from(extra);
     }
 
     let mut free = free.into_iter();
     for (id, room) in unfilled {
-        let Some(share) = shares.get_mut(&id).map(Arc::make_mut) else { continue };
+        let Some(assignment) = assignments.get_mut(&id).map(Arc::make_mut) else { continue };
         for (topic, partition) in free.by_ref().take(room as usize) {
-            share.entry(topic).or_default().insert(partition);
+            assignment.entry(topic).or_default().insert(partition);
         }
     }
-    shares
+    assignments
 }
 
 /// Returns the unassigned partitions, in the order of the topics.
@@ -74,19 +74,19 @@ fn keep_assigned(
     room: &mut i64,
     free: &mut Vec<(TopicId, PartitionIndex)>,
 ) -> Arc<super::Partitions> {
-    let mut share = member.current.clone();
+    let mut assignment = member.current.clone();
     for (topic, partitions) in member.current.iter() {
         if !member.topics.contains(topic) {
-            Arc::make_mut(&mut share).remove(topic);
+            Arc::make_mut(&mut assignment).remove(topic);
             continue;
         }
         let kept = (*room).min(partitions.len() as i64);
         *room -= kept;
-        let Some(first_out) = partitions.iter().nth(kept as usize) else { continue };
-        let share = Arc::make_mut(&mut share);
-        let too_many = share.get_mut(topic).map(|partitions| partitions.split_off(first_out)).unwrap_or_default();
-        share.retain(|_, partitions| !partitions.is_empty());
-        free.extend(too_many.into_iter().map(|partition| (*topic, partition)));
+        let Some(first_excess) = partitions.iter().nth(kept as usize) else { continue };
+        let assignment = Arc::make_mut(&mut assignment);
+        let excess = assignment.get_mut(topic).map(|partitions| partitions.split_off(first_excess)).unwrap_or_default();
+        assignment.retain(|_, partitions| !partitions.is_empty());
+        free.extend(excess.into_iter().map(|partition| (*topic, partition)));
     }
-    share
+    assignment
 }

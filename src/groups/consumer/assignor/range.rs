@@ -16,37 +16,38 @@ struct Topic {
     partitions: i32,
     next: i32,
     quota: i32,
+    /// How many of the remaining subscribers get one partition more than `quota`.
     extra: i32,
 }
 
 pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
-    let mut subscribers = BTreeMap::new();
+    let mut subscriber_counts = BTreeMap::new();
     for topic in spec.members.values().flat_map(|member| member.topics.iter()) {
-        *subscribers.entry(*topic).or_insert(0) += 1;
+        *subscriber_counts.entry(*topic).or_insert(0) += 1;
     }
-    let mut topics: BTreeMap<_, _> = subscribers
+    let mut topics: BTreeMap<_, _> = subscriber_counts
         .into_iter()
         .map(|(topic, subscribers)| {
             let partitions = spec.count(topic);
             (topic, Topic { partitions, next: 0, quota: partitions / subscribers, extra: partitions % subscribers })
         })
         .collect();
-    let mut shares = GroupAssignment::new();
-    for (id, member) in in_order(spec) {
-        let mut share = Partitions::new();
-        for id in member.topics.iter() {
-            let Some(topic) = topics.get_mut(id) else { continue };
+    let mut assignments = GroupAssignment::new();
+    for (member_id, member) in in_order(spec) {
+        let mut assigned = Partitions::new();
+        for topic_id in member.topics.iter() {
+            let Some(topic) = topics.get_mut(topic_id) else { continue };
             let quota = topic.quota + i32::from(topic.extra > 0);
             topic.extra = (topic.extra - 1).max(0);
             let range = topic.next..topic.partitions.min(topic.next + quota);
             topic.next = range.end;
             if !range.is_empty() {
-                share.insert(*id, range.map(PartitionIndex).collect());
+                assigned.insert(*topic_id, range.map(PartitionIndex).collect());
             }
         }
-        shares.insert(id.clone(), Arc::new(share));
+        assignments.insert(member_id.clone(), Arc::new(assigned));
     }
-    shares
+    assignments
 }
 
 /// Returns the static members sorted by instance id, then the dynamic members sorted by member id. A static member that

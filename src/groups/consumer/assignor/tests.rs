@@ -22,11 +22,11 @@ fn partitions(text: &str) -> Partitions {
         .collect()
 }
 
-fn text(shares: &GroupAssignment) -> String {
+fn text(assignments: &GroupAssignment) -> String {
     let mut lines = String::new();
-    for (id, share) in shares {
+    for (id, assignment) in assignments {
         lines.push_str(&format!("{id}:"));
-        for (topic, held) in share.iter() {
+        for (topic, held) in assignment.iter() {
             let held: Vec<_> = held.iter().map(|it| it.to_string()).collect();
             lines.push_str(&format!(" {}:{}", topic.as_bytes()[0], held.join(",")));
         }
@@ -35,8 +35,8 @@ fn text(shares: &GroupAssignment) -> String {
     lines
 }
 
-/// Creates a spec from topics as `(id, partitions)` and members as `(id, topics, current assignment)`. An id with a
-/// slash is `member/instance`.
+/// Creates a spec from topics as `(id, partition count)` and members as `(id, topics, current assignment)`. An id
+/// with a slash is `member/instance`.
 fn spec(topics: &[(u8, i32)], members: &[(&str, &[u8], &str)]) -> GroupSpec {
     let counts = topics.iter().map(|(id, count)| (topic(*id), *count)).collect();
     let homogeneous = members.windows(2).all(|pair| pair[0].1 == pair[1].1);
@@ -49,9 +49,9 @@ fn spec(topics: &[(u8, i32)], members: &[(&str, &[u8], &str)]) -> GroupSpec {
 }
 
 fn check(assignor: Assignor, topics: &[(u8, i32)], members: &[(&str, &[u8], &str)], expected: &str) {
-    let shares = assignor.assign(&spec(topics, members));
+    let assignments = assignor.assign(&spec(topics, members));
     let expected = expected.split('\n').map(|line| line.trim().to_owned() + "\n").collect::<String>();
-    assert_eq!(text(&shares), expected);
+    assert_eq!(text(&assignments), expected);
 }
 
 #[test]
@@ -128,8 +128,8 @@ fn range_keeps_the_partitions_of_a_static_member() {
 fn nothing_is_assigned_without_members_or_subscriptions() {
     for assignor in Assignor::ALL {
         assert!(assignor.assign(&spec(&[(1, 3)], &[])).is_empty());
-        let shares = assignor.assign(&spec(&[(1, 3)], &[("A", &[], "1:0")]));
-        assert!(shares.values().all(|share| share.is_empty()), "{}", assignor.name());
+        let assignments = assignor.assign(&spec(&[(1, 3)], &[("A", &[], "1:0")]));
+        assert!(assignments.values().all(|assignment| assignment.is_empty()), "{}", assignor.name());
     }
     assert_eq!(Assignor::named("range"), Some(Assignor::Range));
     assert_eq!(Assignor::named("Range"), None);
@@ -142,8 +142,8 @@ fn group(homogeneous: bool) -> impl Strategy<Value = GroupSpec> {
         let topics: Vec<(u8, i32)> = (1..).zip(topics).collect();
         let all: Vec<u8> = topics.iter().map(|(id, _)| *id).collect();
         let mut spec = spec(&topics, &[]);
-        for (number, (wanted, _)) in members.iter().enumerate() {
-            let topics = all.iter().filter(|id| homogeneous || wanted >> (**id % 8) & 1 == 1);
+        for (number, (topic_mask, _)) in members.iter().enumerate() {
+            let topics = all.iter().filter(|id| homogeneous || topic_mask >> (**id % 8) & 1 == 1);
             let topics = Arc::new(topics.map(|id| topic(*id)).collect());
             spec.members.insert(format!("m{number}").into(), Subscriber { topics, ..Default::default() });
         }
@@ -166,30 +166,33 @@ fn group(homogeneous: bool) -> impl Strategy<Value = GroupSpec> {
 }
 
 /// Asserts that each partition of each subscribed topic is assigned to exactly one of its subscribers.
-fn check_complete(spec: &GroupSpec, shares: &GroupAssignment) {
-    let mut given = BTreeSet::new();
-    for (id, share) in shares {
-        for (topic, partitions) in share.iter() {
+fn check_complete(spec: &GroupSpec, assignments: &GroupAssignment) {
+    let mut assigned = BTreeSet::new();
+    for (id, assignment) in assignments {
+        for (topic, partitions) in assignment.iter() {
             assert!(spec.members[id].topics.contains(topic), "{id} should subscribe to its assigned topic {topic}");
             assert!(!partitions.is_empty(), "an assignment should not list a topic without partitions");
-            partitions.iter().for_each(|partition| assert!(given.insert((*topic, *partition)), "duplicate partition"));
+            partitions
+                .iter()
+                .for_each(|partition| assert!(assigned.insert((*topic, *partition)), "duplicate partition"));
         }
     }
-    let wanted: BTreeSet<_> = spec.members.values().flat_map(|member| member.topics.iter().copied()).collect();
-    let total: i32 = wanted.iter().map(|topic| spec.count(*topic)).sum();
-    assert_eq!(given.len(), total as usize, "all partitions should be assigned");
+    let subscribed: BTreeSet<_> = spec.members.values().flat_map(|member| member.topics.iter().copied()).collect();
+    let total: i32 = subscribed.iter().map(|topic| spec.count(*topic)).sum();
+    assert_eq!(assigned.len(), total as usize, "all partitions should be assigned");
 }
 
-fn again(spec: &GroupSpec, shares: &GroupAssignment) -> GroupAssignment {
+/// Runs the uniform assignor again, with `assignments` as the members' current assignments.
+fn again(spec: &GroupSpec, assignments: &GroupAssignment) -> GroupAssignment {
     let mut spec = spec.clone();
     for (id, member) in &mut spec.members {
-        member.current = shares.get(id).cloned().unwrap_or_default();
+        member.current = assignments.get(id).cloned().unwrap_or_default();
     }
     Assignor::Uniform.assign(&spec)
 }
 
-fn sizes(shares: &GroupAssignment) -> Vec<usize> {
-    shares.values().map(|share| share.values().map(BTreeSet::len).sum()).collect()
+fn sizes(assignments: &GroupAssignment) -> Vec<usize> {
+    assignments.values().map(|assignment| assignment.values().map(BTreeSet::len).sum()).collect()
 }
 
 proptest! {
@@ -197,23 +200,23 @@ proptest! {
 
     #[test]
     fn homogeneous_assignments_are_balanced_and_sticky(spec in group(true)) {
-        let shares = Assignor::Uniform.assign(&spec);
-        check_complete(&spec, &shares);
-        let sizes = sizes(&shares);
+        let assignments = Assignor::Uniform.assign(&spec);
+        check_complete(&spec, &assignments);
+        let sizes = sizes(&assignments);
         prop_assert!(sizes.iter().max().unwrap() - sizes.iter().min().unwrap() <= 1, "{sizes:?}");
-        prop_assert_eq!(again(&spec, &shares), shares);
+        prop_assert_eq!(again(&spec, &assignments), assignments);
     }
 
     #[test]
     fn heterogeneous_assignments_are_complete_and_sticky(spec in group(false)) {
-        let shares = Assignor::Uniform.assign(&spec);
-        check_complete(&spec, &shares);
-        prop_assert_eq!(again(&spec, &shares), shares.clone());
+        let assignments = Assignor::Uniform.assign(&spec);
+        check_complete(&spec, &assignments);
+        prop_assert_eq!(again(&spec, &assignments), assignments.clone());
         // Check that moving a partition of any topic to another subscriber would not improve the balance.
-        let load = |id: &Arc<str>| shares[id].values().map(BTreeSet::len).sum::<usize>();
+        let load = |id: &Arc<str>| assignments[id].values().map(BTreeSet::len).sum::<usize>();
         for topic in spec.counts.keys() {
             let subscribers = || spec.members.iter().filter(|(_, it)| it.topics.contains(topic)).map(|(id, _)| id);
-            let owners = || subscribers().filter(|id| shares[*id].contains_key(topic));
+            let owners = || subscribers().filter(|id| assignments[*id].contains_key(topic));
             let most = owners().map(load).max().unwrap_or(0);
             let least = subscribers().map(load).min().unwrap_or(0);
             prop_assert!(most <= least + 1, "{topic}: loads {most} and {least} should differ by at most 1");

@@ -42,11 +42,11 @@ impl Groups {
         }
         self.check_group_size(group, &request.member, request.instance.as_deref())?;
         // Reject the member unless it offers a protocol that all classic members support.
-        let by_all = |name: &str| {
+        let supported_by_all = |name: &str| {
             let mut classic = group.members().filter_map(|member| member.classic.as_ref());
             classic.all(|classic| classic.supported_protocols.iter().any(|protocol| protocol.name == name))
         };
-        let supported = request.protocols.iter().any(|protocol| by_all(&protocol.name));
+        let supported = request.protocols.iter().any(|protocol| supported_by_all(&protocol.name));
         if request.protocol_type != "consumer" || !supported {
             return Err(ApiError::code(ErrorCode::InconsistentGroupProtocol));
         }
@@ -62,8 +62,8 @@ impl Groups {
         out: &mut Decision,
     ) -> Result<JoinGroupResult, ApiError> {
         let mut draft = Draft::of(&request.group, Some(before));
-        let replaced = request.instance.as_deref().and_then(|instance| before.static_member(instance)).cloned();
-        let member = match (&request.instance, &replaced) {
+        let existing_static = request.instance.as_deref().and_then(|instance| before.static_member(instance)).cloned();
+        let member = match (&request.instance, &existing_static) {
             (Some(_), Some(old)) if is_new => replace_static_member(&mut draft, old, &request.member),
             (Some(instance), old) if !is_new => {
                 let member = require_static(old.clone(), instance)?;
@@ -76,7 +76,7 @@ impl Groups {
             },
         };
         // Downgrade the group if its last consumer-protocol member has rejoined with the classic protocol.
-        let downgrade = replaced.as_ref().is_some_and(|old| {
+        let downgrade = existing_static.as_ref().is_some_and(|old| {
             old.classic.is_none() && before.classic_members() + 1 == before.len() && self.allows_classic(before.len())
         });
         // Reject metadata that is too large to store. Do so before decoding, which multiplies its size in memory.
@@ -96,11 +96,11 @@ impl Groups {
         let changed = names_changed || regex.changed;
         self.refresh_group_epoch(&mut draft, changed);
 
-        let classic = downgrade && draft.group.assignment_epoch >= draft.group.epoch;
+        let skip_rebalance = downgrade && draft.group.assignment_epoch >= draft.group.epoch;
         if !downgrade {
             self.update_target(out.wall, &mut draft);
         }
-        if !downgrade || classic {
+        if !downgrade || skip_rebalance {
             updated = self.reconcile_member(now, &mut draft, updated, changed, Some(&subscription.owned))?;
         }
         let joined = JoinGroupResult {
@@ -113,7 +113,7 @@ impl Groups {
         if downgrade {
             let classic_group = self.build_downgraded_group(now, &draft.id, before.epoch, &draft.group, &[], out);
             let classic_group = classic_group.ok_or(ApiError::code(ErrorCode::GroupIdNotFound))?;
-            self.downgrade(now, draft, classic_group, !classic, out);
+            self.downgrade(now, draft, classic_group, !skip_rebalance, out);
             return Ok(joined);
         }
         // Finish without refreshing the group's regex subscriptions: a later ConsumerGroupHeartbeat refreshes them.
@@ -121,8 +121,8 @@ impl Groups {
         self.close_draft(now, draft, out)?;
         self.timers.cancel(&id, Timer::Rejoin(updated.id.clone()));
         self.start_session(now, &id, &updated);
-        let sync = now.plus_ms(request.rebalance_timeout_ms.into());
-        self.timers.set(&id, Timer::Resync(updated.id.clone()), sync);
+        let sync_deadline = now.plus_ms(request.rebalance_timeout_ms.into());
+        self.timers.set(&id, Timer::Resync(updated.id.clone()), sync_deadline);
         Ok(joined)
     }
 }

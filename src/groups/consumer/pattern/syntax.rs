@@ -21,6 +21,7 @@ pub(super) mod errors {
     pub const REPEAT_SIZE: &str = "invalid repeat count";
     pub const BRACKET: &str = "missing closing ]";
     pub const PAREN: &str = "missing closing )";
+    /// RE2/J reports an unmatched `)` as an internal error.
     pub const UNEXPECTED_PAREN: &str = "regexp/syntax: internal error";
     pub const REPEAT_ARGUMENT: &str = "missing argument to repetition operator";
     pub const BACKSLASH: &str = "trailing backslash at end of expression";
@@ -166,8 +167,8 @@ impl<'a> Parser<'a> {
     }
 
     fn literal(&mut self, c: char) -> ParseResult<()> {
-        let alone = ClassUnicode::new([ClassUnicodeRange::new(c, c)]);
-        let class = self.folded(alone);
+        let single_char = ClassUnicode::new([ClassUnicodeRange::new(c, c)]);
+        let class = self.folded(single_char);
         self.class(class)
     }
 
@@ -244,16 +245,16 @@ impl<'a> Parser<'a> {
 
     /// Parses flags after `(?`. Returns true if a group follows; otherwise the flags apply from here on.
     fn flags(&mut self) -> ParseResult<bool> {
-        let (mut fold, mut on, mut any) = (self.fold, true, false);
+        let (mut fold, mut enables, mut saw_flag) = (self.fold, true, false);
         loop {
             match self.next().ok_or(errors::PERL)? {
                 'i' => {
-                    fold = on;
-                    any = true;
+                    fold = enables;
+                    saw_flag = true;
                 }
-                'm' | 's' | 'U' => any = true,
-                '-' if on => (on, any) = (false, false),
-                end @ (':' | ')') if on || any => {
+                'm' | 's' | 'U' => saw_flag = true,
+                '-' if enables => (enables, saw_flag) = (false, false),
+                end @ (':' | ')') if enables || saw_flag => {
                     self.fold = fold;
                     return Ok(end == ':');
                 }

@@ -84,7 +84,7 @@ impl Scenario {
 
     /// Checks `expected` against the transcript since the last call, followed by the group's current state.
     fn expect(&mut self, expected: Expect) {
-        let now = match self.kit.shard.latest().group("g") {
+        let summary = match self.kit.shard.latest().group("g") {
             None => "no group".to_owned(),
             Some(Group::Classic(saved)) => format!("classic group, {} members in its record", saved.members.len()),
             Some(Group::Consumer(group)) => {
@@ -98,7 +98,7 @@ impl Scenario {
             }
         };
         let text = std::mem::take(&mut self.text);
-        expected.assert_eq(&format!("{text}= {now}\n"));
+        expected.assert_eq(&format!("{text}= {summary}\n"));
     }
 }
 
@@ -131,7 +131,7 @@ fn assignment(has: &[i32]) -> Bytes {
 }
 
 fn classic(client: &str, instance: Option<&str>, owned: &[i32]) -> JoinGroup {
-    let wants = [&[0, 1, 0, 0, 0, 1, 0, 1, b'a', 0xff, 0xff, 0xff, 0xff][..], &topic_of(owned)].concat();
+    let subscription = [&[0, 1, 0, 0, 0, 1, 0, 1, b'a', 0xff, 0xff, 0xff, 0xff][..], &topic_of(owned)].concat();
     JoinGroup {
         group: "g".into(),
         member: id(client),
@@ -141,7 +141,7 @@ fn classic(client: &str, instance: Option<&str>, owned: &[i32]) -> JoinGroup {
         session_timeout_ms: 10_000,
         rebalance_timeout_ms: 20_000,
         protocol_type: "consumer".into(),
-        protocols: vec![Protocol { name: "range".into(), metadata: wants.into() }],
+        protocols: vec![Protocol { name: "range".into(), metadata: subscription.into() }],
         requires_known_member: false,
         supports_skipping_assignment: true,
         reason: None,
@@ -405,11 +405,11 @@ fn the_group_is_downgraded_when_the_last_consumer_expires() {
 #[test]
 fn the_group_is_downgraded_when_a_static_consumer_rejoins_as_a_classic_member() {
     let mut scenario = Scenario::of("bidirectional");
-    let named = |beat| ConsumerGroupHeartbeat { instance: Some("i".into()), ..beat };
-    scenario.consumer_heartbeats(1, "c joins", named(join("c", &["a"])));
-    scenario.consumer_heartbeats(1, "c leaves temporarily", named(beat("c", -2, None)));
-    let back = JoinGroup { member: String::new(), ..classic("c", Some("i"), &[]) };
-    scenario.send(2, "c rejoins as a classic member", Request::JoinGroup(back));
+    let as_static = |beat| ConsumerGroupHeartbeat { instance: Some("i".into()), ..beat };
+    scenario.consumer_heartbeats(1, "c joins", as_static(join("c", &["a"])));
+    scenario.consumer_heartbeats(1, "c leaves temporarily", as_static(beat("c", -2, None)));
+    let rejoin = JoinGroup { member: String::new(), ..classic("c", Some("i"), &[]) };
+    scenario.send(2, "c rejoins as a classic member", Request::JoinGroup(rejoin));
     scenario.expect(expect![[r#"
         > c joins
         + write member c
@@ -617,14 +617,14 @@ fn a_group_with_only_classic_members_is_assigned_new_partitions() {
     for (topic, byte) in [("b", 2), ("a", 1)] {
         let racks: Vec<Vec<Arc<str>>> = vec![vec![]; 5];
         cluster.insert(TopicName::from(topic), Topic { id: Uuid::from_bytes([byte; 16]), racks: racks.into() });
-        scenario.event(&format!("topic {topic} grows"), Event::ClusterView(Arc::new(cluster.clone())));
+        scenario.event(&format!("topic {topic} gains partitions"), Event::ClusterView(Arc::new(cluster.clone())));
         scenario.heartbeats(2, "a", 4);
     }
     scenario.expect(expect![[r#"
-        > topic b grows
+        > topic b gains partitions
         > a sends Heartbeat
         < 2 NONE
-        > topic a grows
+        > topic a gains partitions
         > a sends Heartbeat
         < 2 REBALANCE_IN_PROGRESS
         = consumer group, Stable, epoch 4: a (classic) at epoch 4: assigned [0, 1, 2, 3]

@@ -23,7 +23,7 @@ const SLOTS: u8 = 6;
 struct Members {
     kit: Kit,
     known: BTreeMap<u8, KnownMember>,
-    /// The number of incarnations of each slot's member.
+    /// How many member ids each slot has used so far.
     incarnations: BTreeMap<u8, u32>,
     epoch: i32,
     member_epochs: BTreeMap<String, i32>,
@@ -49,11 +49,11 @@ impl Members {
         ConsumerGroupHeartbeat { instance, ..beat }
     }
 
-    /// Makes the member in `slot` send one heartbeat. `what` selects the kind of heartbeat.
-    fn act(&mut self, slot: u8, what: u8) {
-        let Some(known) = self.known.get(&slot).cloned() else { return self.join_anew(slot, what) };
+    /// Makes the member in `slot` send one heartbeat. `action` selects the kind of heartbeat.
+    fn act(&mut self, slot: u8, action: u8) {
+        let Some(known) = self.known.get(&slot).cloned() else { return self.join_anew(slot, action) };
         let KnownMember { id, epoch, owned } = known;
-        let request = match what {
+        let request = match action {
             0 => beat(&id, -1, None),
             // A static member leaves temporarily; a dynamic one rejoins without its partitions.
             1 if slot >= 3 => beat(&id, -2, None),
@@ -87,13 +87,13 @@ impl Members {
         }
     }
 
-    fn join_anew(&mut self, slot: u8, what: u8) {
+    fn join_anew(&mut self, slot: u8, action: u8) {
         let incarnation = self.incarnations.entry(slot).or_default();
         *incarnation += 1;
         let id = format!("m{slot}-{incarnation}");
-        let request = match what {
+        let request = match action {
             3 => ConsumerGroupHeartbeat { topics: None, regex: Some("a|b".into()), ..join(&id, &[]) },
-            _ => join(&id, [&["a"][..], &["b"], &["a", "b"]][usize::from(what) % 3]),
+            _ => join(&id, [&["a"][..], &["b"], &["a", "b"]][usize::from(action) % 3]),
         };
         if let Some(response) = self.send(slot, request) {
             self.on_response(slot, &id, response);
@@ -125,18 +125,18 @@ impl Members {
 
     fn on_response(&mut self, slot: u8, id: &str, response: Result<ConsumerGroupHeartbeatResult, ApiError>) {
         match response {
-            Ok(beat) if beat.epoch < 0 => drop(self.known.remove(&slot)),
-            Ok(beat) => {
+            Ok(result) if result.epoch < 0 => drop(self.known.remove(&slot)),
+            Ok(result) => {
                 let had = self.known.remove(&slot).map(|it| it.owned).unwrap_or_default();
-                let owned = beat.assignment.unwrap_or(had);
-                self.known.insert(slot, KnownMember { id: id.into(), epoch: beat.epoch, owned });
+                let owned = result.assignment.unwrap_or(had);
+                self.known.insert(slot, KnownMember { id: id.into(), epoch: result.epoch, owned });
             }
             Err(_) => drop(self.known.remove(&slot)),
         }
     }
 
-    /// Checks the invariants: each partition has one owner, epochs only grow, instance ids are unique, and replaying
-    /// the records restores the state.
+    /// Checks the invariants: each partition has at most one owner, epochs never decrease, instance ids are unique,
+    /// and replaying the records restores the state.
     fn check(&mut self) {
         for record in self.kit.records.drain(..) {
             Groups::replay(&mut self.replayed, &record);
@@ -145,14 +145,17 @@ impl Members {
         let Some(group) = self.kit.group() else { return };
         assert!(group.epoch >= self.epoch && group.assignment_epoch <= group.epoch, "{group:?}");
         self.epoch = group.epoch;
-        let (mut owners, mut names) = (BTreeSet::<(_, PartitionIndex)>::new(), BTreeSet::new());
+        let (mut owned, mut instance_ids) = (BTreeSet::<(_, PartitionIndex)>::new(), BTreeSet::new());
         for member in group.members() {
-            for at in each(&member.assigned).chain(each(&member.revoking)) {
-                assert!(owners.insert(at), "{at:?} should have only one owner");
-                assert!(group.is_owned(at.0, at.1), "{at:?} should be in the index of owned partitions");
+            for partition in each(&member.assigned).chain(each(&member.revoking)) {
+                assert!(owned.insert(partition), "{partition:?} should have only one owner");
+                assert!(
+                    group.is_owned(partition.0, partition.1),
+                    "{partition:?} should be in the index of owned partitions"
+                );
             }
             if let Some(instance) = &member.instance {
-                assert!(names.insert(instance.clone()), "only one member should have instance id {instance}");
+                assert!(instance_ids.insert(instance.clone()), "only one member should have instance id {instance}");
                 assert_eq!(group.static_member(instance).map(|it| &it.id), Some(&member.id));
             }
             assert!(member.epoch <= group.epoch, "{member:?}");
@@ -204,7 +207,7 @@ proptest! {
     #[test]
     fn partitions_have_one_owner_and_members_reach_their_targets(steps in proptest::collection::vec(step(), 1..80)) {
         let mut members = Members::new();
-        for (slot, what, pause, fault) in steps {
+        for (slot, action, pause, fault) in steps {
             members.kit.now += pause;
             match fault {
                 Fault::None => {}
@@ -213,7 +216,7 @@ proptest! {
                 Fault::Clock(ms) => members.kit.wall += ms,
             }
             members.kit.event(Event::Tick);
-            members.act(slot, what);
+            members.act(slot, action);
             members.check();
         }
         members.kit.rejects = false;

@@ -36,23 +36,29 @@ impl Data {
 impl Node {
     /// Returns the content after a power cut that preserves the first `surviving` journal entries.
     pub(super) fn leave(&self, surviving: usize, dice: &mut Dice) -> Vec<u8> {
+        // Version n of the file is its content after the first n changes in `since`.
         let mut content = self.synced.clone();
-        let (mut shortest, mut longest, mut truncated, mut end) = (content.len(), content.len(), 0, self.since.len());
-        let mut in_place = None;
-        for (at, (journal, data)) in self.since.iter().enumerate() {
+        let (mut shortest, mut longest, mut truncated_version, mut last_version) =
+            (content.len(), content.len(), 0, self.since.len());
+        let mut split_page = None;
+        for (at, (journal_len, data)) in self.since.iter().enumerate() {
             match data {
-                Data::Truncate(len) if *journal < surviving => (shortest, longest, truncated) = (*len, *len, at + 1),
+                Data::Truncate(len) if *journal_len < surviving => {
+                    (shortest, longest, truncated_version) = (*len, *len, at + 1);
+                }
                 // The truncation is lost, so the file keeps its old pages. Later writes can survive only if the
                 // truncation fell in the middle of a page, and only within that page.
                 Data::Truncate(len) => {
-                    (end, in_place) = (at, Some(*len / PAGE).filter(|_| len % PAGE > 0));
+                    (last_version, split_page) = (at, Some(*len / PAGE).filter(|_| len % PAGE > 0));
                     break;
                 }
-                Data::Write(position, bytes) if *journal <= surviving => longest = longest.max(position + bytes.len()),
+                Data::Write(position, bytes) if *journal_len <= surviving => {
+                    longest = longest.max(position + bytes.len());
+                }
                 Data::Write(..) => {}
             }
         }
-        let ends = self.since.iter().take(end).skip(truncated).filter_map(|(_, data)| match data {
+        let ends = self.since.iter().take(last_version).skip(truncated_version).filter_map(|(_, data)| match data {
             Data::Write(position, bytes) => Some(position + bytes.len()),
             Data::Truncate(_) => None,
         });
@@ -63,19 +69,19 @@ impl Node {
             _ => ends[dice.below(ends.len())],
         };
         // Pick the version of each page that reached the disk: the latest in half of the runs, else a random one.
-        let is_whole = dice.below(2) == 0;
-        let versions = (0..len.div_ceil(PAGE)).map(|page| match in_place == Some(page) {
+        let keeps_latest = dice.below(2) == 0;
+        let versions = (0..len.div_ceil(PAGE)).map(|page| match split_page == Some(page) {
             true => dice.below(self.since.len() + 1),
-            false if is_whole => end,
-            false => dice.below(end + 1),
+            false if keeps_latest => last_version,
+            false => dice.below(last_version + 1),
         });
         let versions: Vec<usize> = versions.collect();
         let mut file = vec![0; len];
         for version in 0..=self.since.len() {
             // Limit the copied length, so that bytes removed by a surviving truncation do not reappear.
-            let known = content.len().min(if version < truncated { shortest } else { len });
+            let copy_len = content.len().min(if version < truncated_version { shortest } else { len });
             for (page, _) in versions.iter().enumerate().filter(|(_, version_of_page)| **version_of_page == version) {
-                let (from, to) = (page * PAGE, ((page + 1) * PAGE).min(len).min(known));
+                let (from, to) = (page * PAGE, ((page + 1) * PAGE).min(len).min(copy_len));
                 if from < to {
                     file[from..to].copy_from_slice(&content[from..to]);
                 }

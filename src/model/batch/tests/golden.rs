@@ -3,7 +3,7 @@
 use super::*;
 use crate::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence};
 
-/// The same three records with each codec: offset 100, leader epoch 9, producer 4000, epoch 3, sequence 17.
+/// The same three records with each codec: offset 100, leader epoch 9, producer id 4000 with epoch 3, sequence 17.
 const JAVA: [&str; 5] = [
     "00000000000000640000006a0000000902f49483ad0000000000020000018bcfe568000000018bcfe5687b0000000000000fa0000300000011000000034e000000066b65792e76616c75652076616c75652076616c75652076616c75650402680278026e010e00f6010201000010000104046b320100",
     "00000000000000640000006f0000000902b0b402220001000000020000018bcfe568000000018bcfe5687b0000000000000fa0000300000011000000031f8b08000000000000fff363606060cb4eadd42b4bcc294d55c020599832982a98f218f918be3132313230083030b2b0641b3132000042ac5e9639000000",
@@ -18,6 +18,7 @@ const RECORDS: [&str; 3] = [
     "2 @1699999999999 k2: null []",
 ];
 
+/// Encodes the same records as in `JAVA` with our own `BatchBuilder`.
 fn rewritten(compression: Compression) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchSettings {
         base_offset: Offset(100),
@@ -53,16 +54,16 @@ fn batches_are_written_as_java_writes_them() {
     for (codec, java) in CODECS.into_iter().zip(JAVA) {
         let (ours, java) = (rewritten(codec), from_hex(java));
         assert_eq!(text(&ours).unwrap(), RECORDS);
-        let header_but_length_and_crc = |b: &[u8]| [b[..8].to_vec(), b[12..17].to_vec(), b[21..61].to_vec()].concat();
-        assert_eq!(header_but_length_and_crc(&ours), header_but_length_and_crc(&java), "{codec:?}");
-        let framing = match codec {
+        let header_without_len_or_crc = |b: &[u8]| [b[..8].to_vec(), b[12..17].to_vec(), b[21..61].to_vec()].concat();
+        assert_eq!(header_without_len_or_crc(&ours), header_without_len_or_crc(&java), "{codec:?}");
+        let framing_len = match codec {
             Compression::None => 0,
             Compression::Gzip => 10,
             Compression::Snappy => 16,
             Compression::Lz4 => 7,
             Compression::Zstd => 4,
         };
-        assert_eq!(ours[61..61 + framing], java[61..61 + framing], "{codec:?} framing should match Java's");
+        assert_eq!(ours[61..61 + framing_len], java[61..61 + framing_len], "{codec:?} framing should match Java's");
     }
 }
 

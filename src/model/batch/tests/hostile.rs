@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Returns `payload` as a batch of `count` records with this codec.
+/// Prepends a batch header that declares `codec` and `count` records. Does not compress `payload`.
 fn wrapped(codec: Compression, count: i32, payload: &[u8]) -> Vec<u8> {
     let mut bytes = batch_of(Compression::None, &[b""])[..HEADER_LENGTH].to_vec();
     bytes[22] = codec as u8;
@@ -19,23 +19,23 @@ fn wrapped(codec: Compression, count: i32, payload: &[u8]) -> Vec<u8> {
 /// Reads the batch with `partial_records`, `text` and `for_each_record`, and checks that they agree on whether it is
 /// valid. Returns the error, if any.
 fn error(bytes: &[u8]) -> Option<BatchError> {
-    let (walked, read) = (partial_records(bytes), text(bytes));
-    assert_eq!(walked.is_ok(), read.is_ok(), "{walked:?} {read:?}");
+    let (partial, read) = (partial_records(bytes), text(bytes));
+    assert_eq!(partial.is_ok(), read.is_ok(), "{partial:?} {read:?}");
     let mut lengths = Vec::new();
-    let each = Batch::first(bytes).and_then(|batch| {
+    let full = Batch::first(bytes).and_then(|batch| {
         for_each_record(&batch, LIMIT, |record| {
             lengths.push((record.key.map(<[u8]>::len), record.value.map(<[u8]>::len)));
             Ok(())
         })
     });
-    assert_eq!(walked.is_ok(), each.is_ok(), "{walked:?} {each:?}");
-    if let Ok(partial_records) = &walked {
+    assert_eq!(partial.is_ok(), full.is_ok(), "{partial:?} {full:?}");
+    if let Ok(partial_records) = &partial {
         assert_eq!(
             lengths,
             partial_records.iter().map(|record| (record.key_len, record.value_len)).collect::<Vec<_>>()
         );
     }
-    walked.err()
+    partial.err()
 }
 
 proptest! {
@@ -61,11 +61,11 @@ proptest! {
 
     #[test]
     fn corrupted_and_truncated_batches_cause_no_panic(
-        codec in prop::sample::select(&CODECS[..]), at in 0usize..300, with in any::<u8>(), cut in 0usize..300,
+        codec in prop::sample::select(&CODECS[..]), at in 0usize..300, mask in any::<u8>(), cut in 0usize..300,
     ) {
         let mut bytes = batch_of(codec, &[b"one", &[7; 200], b"three"]);
         let at = at.min(bytes.len() - 1);
-        bytes[at] ^= with;
+        bytes[at] ^= mask;
         let _ = (
             partial_records(&bytes),
             text(&bytes),
@@ -149,11 +149,11 @@ fn announced_lengths_reserve_no_memory() {
 }
 
 #[test]
-fn zstd_frames_with_wide_windows_are_limited() {
+fn a_zstd_window_above_8_mib_limits_the_decompressed_size() {
     let max_content = 32 << 20;
-    let record = |value: usize| {
+    let record = |value_len: usize| {
         let mut bytes = b"\xfe\xff\xff\xff\x0f\0\0\0\x01\xe0\xff\xff\xff\x0f".to_vec();
-        bytes.resize(bytes.len() + value, 0);
+        bytes.resize(bytes.len() + value_len, 0);
         bytes
     };
     let walked = |window_log, single_segment, bytes: &[u8]| {
@@ -169,11 +169,12 @@ fn zstd_frames_with_wide_windows_are_limited() {
         };
         for_each_partial_record(&Batch::first(&wrapped(Compression::Zstd, 1, &compressed)).unwrap(), usize::MAX, |_| {})
     };
-    let (much, ends) = (record(max_content + 1), Err(BatchError::Records("the bytes end inside a record")));
-    assert_eq!(walked(23, false, &much), ends, "a window of 8 MiB should be allowed");
-    assert_eq!(walked(24, false, &much), Err(BatchError::TooLarge(max_content)));
-    assert_eq!(walked(27, false, &much), Err(BatchError::TooLarge(max_content)));
-    assert_eq!(walked(27, false, &record(9 << 20)), ends);
-    assert_eq!(walked(27, true, &much), Err(BatchError::TooLarge(max_content)));
-    assert_eq!(walked(27, true, &record(9 << 20)), ends);
+    // The record announces 2 GiB, so a read that does not hit the size limit fails with `truncated`.
+    let (oversized, truncated) = (record(max_content + 1), Err(BatchError::Records("the bytes end inside a record")));
+    assert_eq!(walked(23, false, &oversized), truncated, "a window of 8 MiB should be allowed");
+    assert_eq!(walked(24, false, &oversized), Err(BatchError::TooLarge(max_content)));
+    assert_eq!(walked(27, false, &oversized), Err(BatchError::TooLarge(max_content)));
+    assert_eq!(walked(27, false, &record(9 << 20)), truncated);
+    assert_eq!(walked(27, true, &oversized), Err(BatchError::TooLarge(max_content)));
+    assert_eq!(walked(27, true, &record(9 << 20)), truncated);
 }

@@ -50,8 +50,9 @@ proptest! {
             prop_assert_eq!(&headers, &given.headers);
         }
         let lengths: Vec<_> = read.iter().map(|r| (r.key.map(<[u8]>::len), r.value.map(<[u8]>::len))).collect();
-        let walked: Vec<_> = partial_records(&bytes).unwrap().iter().map(|s| (s.key_len, s.value_len)).collect();
-        prop_assert_eq!(walked, lengths);
+        let partial_lengths: Vec<_> =
+            partial_records(&bytes).unwrap().iter().map(|s| (s.key_len, s.value_len)).collect();
+        prop_assert_eq!(partial_lengths, lengths);
     }
 
     #[test]
@@ -82,7 +83,7 @@ fn every_compression_level_of_kafka_is_supported() {
 }
 
 #[test]
-fn records_larger_than_a_codecs_block_are_read_back() {
+fn records_larger_than_a_compression_block_are_read_back() {
     let long = vec![b'x'; 300_000];
     for codec in CODECS {
         let lengths: Vec<_> =

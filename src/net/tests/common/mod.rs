@@ -51,10 +51,10 @@ pub struct Tester {
 }
 
 impl Tester {
-    /// Waits for the `LATER` request whose second byte is `name`, and releases its response.
-    pub async fn release(&self, name: u8) {
+    /// Waits for the `LATER` request whose second byte is `id`, and releases its response.
+    pub async fn release(&self, id: u8) {
         loop {
-            if let Some(waiting) = self.waiting.lock().remove(&name) {
+            if let Some(waiting) = self.waiting.lock().remove(&id) {
                 let _ = waiting.send(());
                 return;
             }
@@ -62,8 +62,9 @@ impl Tester {
         }
     }
 
+    /// Waits until the service has received at least `n` requests.
     pub async fn handled(&self, n: usize) {
-        self.handled.subscribe().wait_for(|now| *now >= n).await.unwrap();
+        self.handled.subscribe().wait_for(|count| *count >= n).await.unwrap();
     }
 }
 
@@ -134,8 +135,8 @@ fn response(mut chunks: Vec<Chunk>) -> Response {
         Chunk::Bytes(bytes) => bytes.len() as u32,
         Chunk::File { len, .. } => *len,
     };
-    let whole: u32 = chunks.iter().map(len).sum();
-    chunks.insert(0, Chunk::Bytes(Bytes::copy_from_slice(&whole.to_be_bytes())));
+    let total_len: u32 = chunks.iter().map(len).sum();
+    chunks.insert(0, Chunk::Bytes(Bytes::copy_from_slice(&total_len.to_be_bytes())));
     Response::Chunks(chunks)
 }
 
@@ -150,6 +151,7 @@ pub fn serve(limits: Limits) -> Setup {
     serve_on(limits, &[("PLAINTEXT", false)])
 }
 
+/// Starts a server with these listeners, each given as `(name, is_protected)`.
 pub fn serve_on(limits: Limits, listeners: &[(&str, bool)]) -> Setup {
     serve_with(limits, listeners, host::net::SocketOptions { listen_backlog: 1_000, ..Default::default() })
 }
@@ -181,7 +183,7 @@ impl Setup {
         Client(TcpStream::connect(self.addresses[listener]).await.unwrap())
     }
 
-    /// Waits until the metrics fulfil a condition.
+    /// Waits until the server's stats satisfy `condition`.
     pub async fn until(&self, condition: impl Fn(net::Stats) -> bool) {
         while !condition(self.server.stats()) {
             tokio::task::yield_now().await;
@@ -209,8 +211,9 @@ impl Client {
         Some(bytes.freeze())
     }
 
-    pub async fn echo(&mut self, what: &[u8]) -> bool {
-        let request = request(ECHO, what);
+    /// Sends an `ECHO` request. Returns true if the same bytes come back.
+    pub async fn echo(&mut self, payload: &[u8]) -> bool {
+        let request = request(ECHO, payload);
         self.0.write_all(&request).await.is_ok() && self.response().await.is_some_and(|got| got[..] == request[4..])
     }
 

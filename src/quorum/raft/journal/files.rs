@@ -1,4 +1,4 @@
-//! The files of the journal, which stores the Raft entries. They are numbered in the order of their creation, and each
+//! The files of the journal, which stores the Raft entries. The files are numbered in creation order, and each
 //! is a sequence of chunks.
 //!
 //! A chunk starts with its length and checksum. It holds the entries of one append, and is synced before the next chunk
@@ -34,7 +34,7 @@ pub(super) struct Files {
     /// The number of the next file.
     next: u64,
     open: Option<File>,
-    /// Entries that are deferred until the next write.
+    /// Entries that are buffered until the next append.
     deferred: Vec<Entry>,
 }
 
@@ -204,14 +204,14 @@ fn read_chunks(path: &Path, file: &File, is_last: bool, mut each: impl FnMut(Chu
         each(chunk);
         at += len;
     }
-    let torn = bytes.get(at..).unwrap_or_default();
-    if torn.is_empty() {
+    let tail = bytes.get(at..).unwrap_or_default();
+    if tail.is_empty() {
         return Ok(at as u64);
     }
-    if !is_last || (1..torn.len()).any(|from| torn.get(from..).is_some_and(begins_with_chunk)) {
+    if !is_last || (1..tail.len()).any(|from| tail.get(from..).is_some_and(begins_with_chunk)) {
         return Err(damaged(path, at));
     }
-    tracing::warn!(path = %path.display(), bytes = torn.len(), "truncated a torn chunk at the end of the journal");
+    tracing::warn!(path = %path.display(), bytes = tail.len(), "truncated a torn chunk at the end of the journal");
     file.set_len(at as u64)?;
     file.sync_all()?;
     Ok(at as u64)
@@ -232,9 +232,10 @@ fn begins_with_chunk(bytes: &[u8]) -> bool {
         // Skip the entry count (a varint). The first entry's Raft term follows as a u64. Real terms are small, so
         // require its four high bytes to be zero.
         Some((&APPENDED, rest)) => {
-            let count = rest.iter().take(5).position(|byte| byte & 0x80 == 0);
-            count.and_then(|at| rest.get(at + 1..at + 5)).is_some_and(|high| high == [0; 4])
+            let last_count_byte = rest.iter().take(5).position(|byte| byte & 0x80 == 0);
+            last_count_byte.and_then(|at| rest.get(at + 1..at + 5)).is_some_and(|high| high == [0; 4])
         }
+        // A truncation chunk's content is always 9 bytes long: the kind and a u64 index.
         Some((&TRUNCATED, _)) => bytes.starts_with(&[0, 0, 0, 9]),
         _ => false,
     };

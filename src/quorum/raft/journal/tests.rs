@@ -39,19 +39,19 @@ fn last_file(dir: &Path) -> Option<(std::path::PathBuf, u64)> {
 fn history(seed: u64) {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let dir = tempfile::tempdir().unwrap();
-    let roll = 1 + dice.below(300);
+    let roll_bytes = 1 + dice.below(300);
     let mut model = Model::default();
-    let mut now = 1;
+    let mut current_term = 1;
     for step in 0..60 {
-        let journal = Journal::open_rolling(dir.path(), model.base(), roll).unwrap();
-        assert_eq!(Model::of(&journal), model, "seed {seed}, step {step}, files of {roll} bytes");
+        let journal = Journal::open_rolling(dir.path(), model.base(), roll_bytes).unwrap();
+        assert_eq!(Model::of(&journal), model, "seed {seed}, step {step}, files of {roll_bytes} bytes");
         let (before, file) = (model.clone(), last_file(dir.path()));
         match dice.below(8) {
             0 if !model.entries.is_empty() => {
                 let keep = dice.below(model.entries.len() as u64) as usize;
                 journal.truncate(model.entries[keep].index).unwrap();
                 model.entries.truncate(keep);
-                now += 1;
+                current_term += 1;
             }
             1 if !model.entries.is_empty() => {
                 let upto = dice.below(model.entries.len() as u64) as usize;
@@ -62,22 +62,22 @@ fn history(seed: u64) {
             }
             2 if dice.below(3) == 0 => {
                 // Install a snapshot that ends beyond the journal's last entry.
-                now += 1;
-                let base = log_id(now, model.last().map_or(0, |id| id.index) + 1 + dice.below(50));
+                current_term += 1;
+                let base = log_id(current_term, model.last().map_or(0, |id| id.index) + 1 + dice.below(50));
                 model = Model { base: Some(base), entries: vec![] };
                 journal.purge_upto((base, OffsetAndEpoch::default())).unwrap();
                 continue;
             }
             2 if dice.below(3) == 0 => {
-                now += 1;
+                current_term += 1;
                 let index = model.last().map_or(0, |id| id.index) + 1 + dice.below(50);
-                model = Model { base: Some(log_id(now, index)), entries: vec![] };
+                model = Model { base: Some(log_id(current_term, index)), entries: vec![] };
                 journal.restart(model.base()).unwrap();
                 continue;
             }
             _ => {
-                now += dice.below(2);
-                let term = now.max(model.last().map_or(0, |id| term(&id)));
+                current_term += dice.below(2);
+                let term = current_term.max(model.last().map_or(0, |id| term(&id)));
                 let next = model.last().map_or(0, |id| id.index + 1);
                 let ids: Vec<LogId> = (next..=next + dice.below(6)).map(|index| log_id(term, index)).collect();
                 let entry = |id: &LogId| Entry { log_id: *id, payload: EntryPayload::Blank };
@@ -89,9 +89,9 @@ fn history(seed: u64) {
         // Simulate a power cut: keep only a prefix of what this step wrote. Reopening should then discard the step.
         if dice.below(4) == 0 {
             let (path, len) = last_file(dir.path()).unwrap();
-            let since = file.filter(|(before, _)| *before == path).map_or(0, |(_, len)| len);
+            let old_len = file.filter(|(old_path, _)| *old_path == path).map_or(0, |(_, len)| len);
             let torn = host::fs::File::open_rw(&path).unwrap();
-            torn.set_len(since + dice.below(len - since)).unwrap();
+            torn.set_len(old_len + dice.below(len - old_len)).unwrap();
             model = before;
         }
     }

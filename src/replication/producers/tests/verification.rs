@@ -13,7 +13,7 @@ fn verify(log: &mut Producers, epoch: i16, sequence: i32, guard: u64) -> Result<
     started.map_err(|error| error.code())
 }
 
-/// Appends a batch if it passes `check`. Returns its offset.
+/// Appends a batch if `Producers::check` accepts it. Returns its offset.
 fn append(log: &mut Producers, batch: &BatchInfo, check: TransactionCheck) -> Result<i64, ErrorCode> {
     let origin = if batch.is_control { AppendOrigin::Coordinator } else { AppendOrigin::Client };
     match log.check(batch, origin, check).map_err(|error| error.code())? {
@@ -77,15 +77,15 @@ fn a_fenced_producer_cannot_start_a_verification() {
 #[test]
 fn a_late_marker_does_not_end_the_next_transaction() {
     let mut log = Producers::default();
-    let ends = |log: &mut Producers, epoch, check| append(log, &marker(epoch, true, 0), check).map(|_| ());
+    let end_txn = |log: &mut Producers, epoch, check| append(log, &marker(epoch, true, 0), check).map(|_| ());
     let fenced = Err(ErrorCode::InvalidProducerEpoch);
     append(&mut log, &in_transaction(0, 0, 1), TransactionCheck::EpochOnly).unwrap();
-    assert_eq!(ends(&mut log, 0, TransactionCheck::BumpedEpoch), fenced, "an unbumped epoch should be rejected");
-    assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()));
-    assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()), "a retried marker should be accepted");
+    assert_eq!(end_txn(&mut log, 0, TransactionCheck::BumpedEpoch), fenced, "an unbumped epoch should be rejected");
+    assert_eq!(end_txn(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()));
+    assert_eq!(end_txn(&mut log, 1, TransactionCheck::BumpedEpoch), Ok(()), "a retried marker should be accepted");
     append(&mut log, &in_transaction(1, 0, 1), TransactionCheck::EpochOnly).unwrap();
-    assert_eq!(ends(&mut log, 1, TransactionCheck::BumpedEpoch), fenced);
-    assert_eq!(ends(&mut log, 1, TransactionCheck::EpochOnly), Ok(()), "transaction version 1 should need no bump");
+    assert_eq!(end_txn(&mut log, 1, TransactionCheck::BumpedEpoch), fenced);
+    assert_eq!(end_txn(&mut log, 1, TransactionCheck::EpochOnly), Ok(()), "transaction version 1 should need no bump");
 }
 
 #[test]

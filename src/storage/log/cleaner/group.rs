@@ -18,16 +18,16 @@ pub(super) struct SegmentSize {
 /// after the last segment.
 pub(super) fn groups(segments: &[SegmentSize], max_log: u64, max_index: u64, end: Offset) -> Vec<Range<usize>> {
     let mut groups = Vec::new();
-    let mut open: Option<(Range<usize>, SegmentSize)> = None;
+    let mut current: Option<(Range<usize>, SegmentSize)> = None;
     for (at, segment) in segments.iter().enumerate() {
-        let last = segments.get(at + 1).map_or(end, |next| next.base).plus(-1);
-        if let Some((range, sum)) = &mut open {
+        let last_offset = segments.get(at + 1).map_or(end, |next| next.base).plus(-1);
+        if let Some((range, sum)) = &mut current {
             let fits = sum.log + segment.log <= max_log
                 && sum.offset_index + segment.offset_index <= max_index
                 && sum.time_index + segment.time_index <= max_index
                 // Indexes store relative offsets in 31 bits, so limit the group's offset range. Empty segments are
                 // exempt.
-                && (segment.log == 0 || last.0 - sum.base.0 <= i64::from(i32::MAX));
+                && (segment.log == 0 || last_offset.0 - sum.base.0 <= i64::from(i32::MAX));
             if fits {
                 range.end = at + 1;
                 sum.log += segment.log;
@@ -36,9 +36,9 @@ pub(super) fn groups(segments: &[SegmentSize], max_log: u64, max_index: u64, end
                 continue;
             }
         }
-        groups.extend(open.replace((at..at + 1, *segment)).map(|(range, _)| range));
+        groups.extend(current.replace((at..at + 1, *segment)).map(|(range, _)| range));
     }
-    groups.extend(open.map(|(range, _)| range));
+    groups.extend(current.map(|(range, _)| range));
     groups
 }
 

@@ -24,8 +24,8 @@ pub(super) struct OffsetMap {
 
 impl OffsetMap {
     /// Returns an empty table of at most `memory` bytes that can be filled up to `load_factor`. `keys` is an upper
-    /// bound on the number of keys; a low bound results in a smaller table. The table has room for at least one key, so
-    /// that every compaction makes progress.
+    /// bound on the number of keys; the table is no larger than needed for that many. It has room for at least one key,
+    /// so that every compaction makes progress.
     pub(super) fn new(memory: u64, load_factor: f64, keys: u64, secret: [u8; 16]) -> Self {
         let load_factor = if load_factor > 0.0 { load_factor.min(1.0) } else { 1.0 };
         let slots = (memory / ENTRY).max(1);
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn the_map_respects_its_load_factor() {
-        for (memory, load, keys, fits) in [
+        for (memory, load, keys, capacity) in [
             (24 * 100, 0.9, 1000, 90),
             (24 * 100, 1.0, 1000, 100),
             (24 * 100, 7.0, 1000, 100),
@@ -130,13 +130,13 @@ mod tests {
             (1 << 40, 0.1, 1, 1),
         ] {
             let mut map = OffsetMap::new(memory, load, keys, [0; 16]);
-            let count = (0..fits).filter(|n| map.put(&key(*n), Offset(5))).count() as u64;
-            assert_eq!(count, fits, "{memory} {load}");
-            if keys > fits {
-                assert!(!map.put(&key(fits), Offset(9)), "{memory} {load}");
+            let count = (0..capacity).filter(|n| map.put(&key(*n), Offset(5))).count() as u64;
+            assert_eq!(count, capacity, "{memory} {load}");
+            if keys > capacity {
+                assert!(!map.put(&key(capacity), Offset(9)), "{memory} {load}");
                 assert!(!map.put(&key(0), Offset(9)), "a full table should reject even a known key");
             }
-            assert_eq!((0..fits).filter(|n| map.get(&key(*n)) == Some(Offset(5))).count() as u64, fits);
+            assert_eq!((0..capacity).filter(|n| map.get(&key(*n)) == Some(Offset(5))).count() as u64, capacity);
             assert_eq!(map.get(&key(1 << 30)), None, "an unknown key should not be found, even in a full table");
         }
     }

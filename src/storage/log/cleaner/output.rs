@@ -54,18 +54,18 @@ impl Output {
     pub(super) fn append(&mut self, bytes: &[u8], aborted: Option<AbortedTxn>) -> io::Result<()> {
         let corrupt = |error: BatchError| io::Error::new(io::ErrorKind::InvalidData, error);
         let batch = Batch::first(bytes).map_err(corrupt)?;
-        let (len, last) = (bytes.len() as u64, batch.last_offset());
+        let (len, last_offset) = (bytes.len() as u64, batch.last_offset());
         let mut position = self.position();
-        let is_far = u64::try_from(last.0 - self.current.base.0).unwrap_or(0) > MAX_POSITION;
+        let offset_overflows = u64::try_from(last_offset.0 - self.current.base.0).unwrap_or(0) > MAX_POSITION;
         // Roll if the segment would overflow, as it may when recompression enlarges batches. Never roll an empty
         // segment.
-        if position > 0 && (position + len > self.max_segment_bytes || is_far) {
+        if position > 0 && (position + len > self.max_segment_bytes || offset_overflows) {
             self.next_segment(batch.base_offset())?;
             position = 0;
         }
-        self.current.note_timestamp(batch.max_timestamp(), last);
+        self.current.note_timestamp(batch.max_timestamp(), last_offset);
         if self.bytes_since_index > self.index_interval_bytes {
-            self.current.add_to_indexes(last, position)?;
+            self.current.add_to_indexes(last_offset, position)?;
             self.bytes_since_index = 0;
         }
         self.bytes_since_index += len;
@@ -97,7 +97,7 @@ impl Output {
         Ok(())
     }
 
-    /// Syncs all segments and returns them. They inherit `modified`, the modification time of the last segment being
+    /// Syncs all segments and returns them. Sets their modification time to `modified`, that of the last segment being
     /// replaced.
     pub(super) fn finish(&mut self, modified: Timestamp) -> io::Result<Vec<Arc<Segment>>> {
         self.write()?;

@@ -77,12 +77,12 @@ impl LogState {
         }
         let limit = limit.max(first_dirty);
         let mut is_overdue = false;
-        // Records older than `latest` are overdue. With the default, unlimited maximum lag, `latest` is negative and no
+        // Records older than `cutoff` are overdue. With the default, unlimited maximum lag, `cutoff` is negative and no
         // record can be overdue, so skip reading the timestamps.
-        let latest = self.now.plus_ms(self.max_lag_ms.max(0).saturating_neg());
-        if latest > Timestamp(0) {
+        let cutoff = self.now.plus_ms(self.max_lag_ms.max(0).saturating_neg());
+        if cutoff > Timestamp(0) {
             for at in dirty {
-                is_overdue |= first(at)?.is_some_and(|first| first > Timestamp(0) && first < latest);
+                is_overdue |= first(at)?.is_some_and(|first| first > Timestamp(0) && first < cutoff);
             }
         }
         // Only whole segments are compacted, so the segment that contains `limit` is left out.
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_compaction_lag_has_a_minimum_and_a_maximum() {
+    fn the_min_lag_excludes_new_segments_and_the_max_lag_makes_old_ones_overdue() {
         let min = |lag| LogState { min_lag_ms: lag, ..state() };
         assert_eq!(range_of(&min(7_001)), (0, 30, 0, 300, false));
         assert_eq!(range_of(&min(7_002)), (0, 20, 0, 200, false), "the segment with timestamp 2999 should be too new");
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn a_compaction_is_due_by_dirty_ratio_or_when_overdue() {
-        let some = CleanableRange {
+        let half_dirty = CleanableRange {
             first_dirty: Offset(10),
             first_uncleanable: Offset(20),
             clean_bytes: 100,
@@ -196,9 +196,9 @@ mod tests {
             is_overdue: false,
             generation: 0,
         };
-        assert!(some.is_due(0.49) && !some.is_due(0.5));
-        assert!(CleanableRange { is_overdue: true, ..some }.is_due(0.9));
-        assert!(!CleanableRange { cleanable_bytes: 0, is_overdue: true, ..some }.is_due(0.0));
-        assert_eq!(CleanableRange { clean_bytes: 0, cleanable_bytes: 0, ..some }.ratio(), 0.0);
+        assert!(half_dirty.is_due(0.49) && !half_dirty.is_due(0.5));
+        assert!(CleanableRange { is_overdue: true, ..half_dirty }.is_due(0.9));
+        assert!(!CleanableRange { cleanable_bytes: 0, is_overdue: true, ..half_dirty }.is_due(0.0));
+        assert_eq!(CleanableRange { clean_bytes: 0, cleanable_bytes: 0, ..half_dirty }.ratio(), 0.0);
     }
 }

@@ -57,9 +57,9 @@ impl RecordFilter<'_> {
         };
         // Keep an obsolete marker until its delete horizon, like a tombstone: a consumer that has already read some of
         // the transaction's records still needs the marker.
-        let is_over = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
+        let is_past_horizon = batch.delete_horizon().is_some_and(|horizon| horizon <= self.now);
         Ok(BatchRetention {
-            drop_records: obsolete && (!batch.is_control() || is_over),
+            drop_records: obsolete && (!batch.is_control() || is_past_horizon),
             keep_empty: self.is_last_of_producer(batch) || batch.next_offset() == self.high_watermark,
             is_obsolete_marker: obsolete && batch.is_control(),
             aborted,
@@ -87,8 +87,9 @@ impl RecordFilter<'_> {
         // Drop records without a key (written before compaction was enabled): nothing could ever supersede them.
         let Some(key) = record.key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
-        let is_due = record.value.is_none() && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon);
-        is_latest && !is_due
+        let is_expired_tombstone =
+            record.value.is_none() && batch.delete_horizon().is_some_and(|horizon| self.now >= horizon);
+        is_latest && !is_expired_tombstone
     }
 
     /// The delete horizon of tombstones and obsolete markers that the cleaner sees for the first time.

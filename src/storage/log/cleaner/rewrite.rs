@@ -21,7 +21,7 @@ pub(super) enum Kept {
     Rewritten(Bytes),
 }
 
-/// The result for a batch, with its record counts (`FilterResult`).
+/// The result of filtering a batch, with its record counts (`FilterResult`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FilterResult {
     pub(super) kept: Kept,
@@ -43,22 +43,22 @@ pub(super) fn filter_batch(
         });
     }
     // A batch can be large, so read its records twice instead of buffering them: first to select, then to copy.
-    let (mut should_retain, mut kept, mut tombstones) = (Vec::new(), 0, false);
+    let (mut should_retain, mut records_kept, mut keeps_tombstone) = (Vec::new(), 0, false);
     for_each_record(batch, MAX_BYTES, |record| -> Result<(), BatchError> {
         let keep = record_filter.should_retain(batch, retention, &record);
         should_retain.push(keep);
-        kept += u64::from(keep);
-        tombstones |= keep && record.value.is_none();
+        records_kept += u64::from(keep);
+        keeps_tombstone |= keep && record.value.is_none();
         Ok(())
     })?;
     let records = should_retain.len() as u64;
-    let starts_horizon = (tombstones || retention.is_obsolete_marker) && batch.delete_horizon().is_none();
-    let kept_of_it = if kept == 0 {
+    let needs_horizon = (keeps_tombstone || retention.is_obsolete_marker) && batch.delete_horizon().is_none();
+    let kept = if records_kept == 0 {
         nothing(batch, retention)
-    } else if kept == records && !starts_horizon {
+    } else if records_kept == records && !needs_horizon {
         Kept::Verbatim
     } else {
-        let horizon = if starts_horizon { Some(record_filter.new_horizon()) } else { batch.delete_horizon() };
+        let horizon = if needs_horizon { Some(record_filter.new_horizon()) } else { batch.delete_horizon() };
         let mut builder = BatchBuilder::new(BatchSettings {
             base_offset: batch.base_offset(),
             leader_epoch: batch.leader_epoch(),
@@ -82,9 +82,10 @@ pub(super) fn filter_batch(
         })?;
         Kept::Rewritten(builder.build()?)
     };
-    Ok(FilterResult { kept: kept_of_it, records, records_kept: kept })
+    Ok(FilterResult { kept, records, records_kept })
 }
 
+/// Returns what remains of a batch when none of its records are retained.
 fn nothing(batch: &Batch<'_>, retention: BatchRetention) -> Kept {
     match retention.keep_empty {
         // A batch that is already empty needs no rewrite.

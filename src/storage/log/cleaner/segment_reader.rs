@@ -36,10 +36,10 @@ impl SegmentReader {
         loop {
             buffer.resize(usize::try_from(needed).map_err(io::Error::other)?, 0);
             self.file.read_exact_at(buffer, self.position)?;
-            let complete = complete(buffer);
-            if complete > 0 || needed == 0 {
-                self.position += complete as u64;
-                return Ok(buffer.get(..complete).unwrap_or_default());
+            let complete_len = complete(buffer);
+            if complete_len > 0 || needed == 0 {
+                self.position += complete_len as u64;
+                return Ok(buffer.get(..complete_len).unwrap_or_default());
             }
             let length = buffer.get(8..LOG_OVERHEAD).and_then(|bytes| bytes.first_chunk()).copied();
             let length = length.and_then(|bytes| u64::try_from(i32::from_be_bytes(bytes)).ok());

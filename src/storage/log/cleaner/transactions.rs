@@ -8,10 +8,11 @@ use model::{Offset, ProducerId};
 
 use crate::log::AbortedTxn;
 
-/// Maximum size of a control record. Kafka's are far smaller.
+/// Decompression limit, far above the size of any control batch.
 const LARGEST: usize = 1 << 20;
 
-/// The transactions of a log, from its first batch on. Every batch must be added, in log order.
+/// The transactions that are open at the cleaner's position. Every batch, from the start of the log, must be passed to
+/// `on_data` or `on_control` in order.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
     /// Producers with a partly read committed transaction: the cleaner has seen data, but not yet the commit marker.
@@ -43,7 +44,7 @@ impl Transactions {
         self.ahead.extend(found.into_iter().map(|txn| ((txn.first_offset, txn.producer_id), txn)));
     }
 
-    /// Adds a data batch; returns whether it belongs to an aborted transaction.
+    /// Processes a data batch; returns whether it belongs to an aborted transaction.
     pub(super) fn on_data(&mut self, batch: &Batch<'_>) -> bool {
         self.advance(batch.last_offset());
         if !batch.is_transactional() {
@@ -61,7 +62,7 @@ impl Transactions {
         }
     }
 
-    /// Adds a control batch, and returns whether its marker is still needed.
+    /// Processes a control batch, and returns whether its marker is still needed.
     pub(super) fn on_control(&mut self, batch: &Batch<'_>) -> Result<Marker, BatchError> {
         self.advance(batch.last_offset());
         let content = payload(batch, LARGEST)?;

@@ -65,28 +65,28 @@ fn a_duplicate_returns_the_original_offsets() {
 
 #[test]
 fn segments_roll_by_size_by_time_and_by_index_size() {
-    let rolled = |config: LogConfig, second: Timestamp| {
+    let segment_count = |config: LogConfig, last_timestamp: Timestamp| {
         let dir = tempfile::tempdir().unwrap();
         let log = unclean(&dir, config);
         for _ in 0..3 {
             append(&log, &["0123456789"; 10]);
         }
-        log.append_as_leader(&plain(&["late"], second), EPOCH, NOW).unwrap();
+        log.append_as_leader(&plain(&["late"], last_timestamp), EPOCH, NOW).unwrap();
         log.segment_count()
     };
     let large = LogConfig { index_interval_bytes: 0, ..LogConfig::default() };
-    assert_eq!(rolled(large.clone(), NOW), 1);
-    assert_eq!(rolled(LogConfig { segment_bytes: 400, ..large.clone() }, NOW), 3);
+    assert_eq!(segment_count(large.clone(), NOW), 1);
+    assert_eq!(segment_count(LogConfig { segment_bytes: 400, ..large.clone() }, NOW), 3);
     let by_time = LogConfig { segment_ms: 1000, ..large.clone() };
-    assert_eq!(rolled(by_time.clone(), NOW.plus_ms(1000)), 1);
+    assert_eq!(segment_count(by_time.clone(), NOW.plus_ms(1000)), 1);
     assert_eq!(
-        rolled(by_time.clone(), NOW.plus_ms(1010)),
+        segment_count(by_time.clone(), NOW.plus_ms(1010)),
         2,
         "the segment's age should be measured by batch timestamps, not by the clock"
     );
-    assert_eq!(rolled(LogConfig { segment_index_bytes: 24, ..large }, NOW), 2);
+    assert_eq!(segment_count(LogConfig { segment_index_bytes: 24, ..large }, NOW), 2);
     let compacted = LogConfig { compact: true, max_compaction_lag_ms: 10, segment_ms: 1000, ..by_time };
-    assert_eq!(rolled(compacted, NOW.plus_ms(500)), 2);
+    assert_eq!(segment_count(compacted, NOW.plus_ms(500)), 2);
 }
 
 #[test]

@@ -75,12 +75,12 @@ fn a_compacted_log_survives_any_shutdown() {
         fill(&log, 20);
         compact(&log, NOW);
         put(&log, &[("k1", "last")]);
-        let (shown_before, time) = (one_line(&log), log.offset_for_timestamp(NOW).unwrap());
+        let (shown_before, by_timestamp) = (one_line(&log), log.offset_for_timestamp(NOW).unwrap());
         if clean_shutdown {
             log.close().unwrap();
         }
         let log = reopen(dir.path(), clean_shutdown, &log);
-        assert_eq!((one_line(&log), log.offset_for_timestamp(NOW).unwrap()), (shown_before, time));
+        assert_eq!((one_line(&log), log.offset_for_timestamp(NOW).unwrap()), (shown_before, by_timestamp));
         assert!(log.cleaner_checkpoint().is_some());
     }
 }
@@ -153,7 +153,7 @@ fn tombstones_are_removed_after_delete_retention_ms() {
 
 /// Offsets 0 to 4 initially hold: a=1, its abort marker, b=1, its commit marker, and a non-transactional b=2.
 #[test]
-fn markers_are_removed_after_their_transactions() {
+fn markers_are_removed_once_their_transactions_are_compacted_away() {
     let dir = tempfile::tempdir().unwrap();
     let log = fresh(&dir);
     put_as(&log, &[("a", "1")], in_transaction(1, 0));
@@ -227,8 +227,8 @@ fn idempotent_producers_continue_after_a_compaction() {
     }
     let log = reopen(dir.path(), false, &log);
     assert_eq!(log.active_producers().iter().map(|p| p.producer_id).collect::<Vec<_>>(), [0, 1, 2].map(ProducerId));
-    let twice = put_as(&log, &[("a", "x"), ("b", "y")], idempotent(&[], 1, 0, 18));
-    assert_eq!((twice.duplicate, twice.first_offset), (true, Offset(56)));
+    let retry = put_as(&log, &[("a", "x"), ("b", "y")], idempotent(&[], 1, 0, 18));
+    assert_eq!((retry.duplicate, retry.first_offset), (true, Offset(56)));
     let gap = check(keyed(&[("a", "x")], idempotent(&[], 1, 0, 21)));
     assert!(log.append_as_leader(&gap, EPOCH, NOW).is_err());
     assert!(!put_as(&log, &[("a", "x")], idempotent(&[], 1, 0, 20)).duplicate);
@@ -239,7 +239,7 @@ fn truncating_closing_deleting_or_moving_the_log_aborts_a_compaction() {
     type Disturb = fn(&Log, &tempfile::TempDir);
     let disturbances: [(&str, Disturb); 5] = [
         ("truncated", |log, _| assert!(log.truncate_to(Offset(70), NOW).unwrap())),
-        ("restarted", |log, _| log.truncate_fully_and_start_at(Offset(500), NOW).unwrap()),
+        ("fully truncated", |log, _| log.truncate_fully_and_start_at(Offset(500), NOW).unwrap()),
         ("closed", |log, _| log.close().unwrap()),
         ("deleted", |log, _| log.delete().unwrap()),
         ("moved", |log, dir| log.rename_dir(dir.path().join("elsewhere")).unwrap()),
@@ -305,8 +305,8 @@ fn a_truncation_lowers_the_cleaner_checkpoint() {
     compact(&log, NOW);
     assert_eq!(log.cleaner_checkpoint(), Some(Offset(120)));
     log.truncate_to(Offset(115), NOW).unwrap();
-    let active = log.cleaner_checkpoint().unwrap();
-    assert!(active < Offset(115), "the whole active segment should be dirty: {active}");
+    let checkpoint = log.cleaner_checkpoint().unwrap();
+    assert!(checkpoint < Offset(115), "the whole active segment should be dirty: {checkpoint}");
     log.truncate_fully_and_start_at(Offset(7), NOW).unwrap();
     assert_eq!(log.cleaner_checkpoint(), Some(Offset(7)));
 }
@@ -318,8 +318,8 @@ fn a_corrupt_log_is_not_compacted() {
         let log = fresh(&dir);
         fill(&log, 60);
         let path = dir.path().join("00000000000000000000.log");
-        let second = model::batch::Batch::first(&host::fs::read(&path).unwrap()).unwrap().len() as u64;
-        host::fs::File::open_rw(&path).unwrap().write_all_at(&vec![0x7f; len], second + at).unwrap();
+        let second_batch_at = model::batch::Batch::first(&host::fs::read(&path).unwrap()).unwrap().len() as u64;
+        host::fs::File::open_rw(&path).unwrap().write_all_at(&vec![0x7f; len], second_batch_at + at).unwrap();
         let result = finish(begin(&log, SETTINGS, NOW).unwrap());
         assert!(matches!(result, Err(CleanError::Uncleanable(_))), "{at}: {result:?}");
         assert!(log.failure().is_none() && left_over(dir.path()).is_empty());

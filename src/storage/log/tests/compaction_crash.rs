@@ -68,12 +68,12 @@ fn committed(log: &Log) -> Vec<(String, String)> {
 }
 
 /// Opens a copy of a crashed log several times, and checks its content; then compacts it.
-fn survives(dir: &Path, before: &Log, expected: &[(String, String)], when: &str) {
+fn survives(dir: &Path, original: &Log, expected: &[(String, String)], when: &str) {
     let dir = copy(dir);
     for round in 0..3 {
-        let log = reopen(dir.path(), round == 2, before);
+        let log = reopen(dir.path(), round == 2, original);
         assert_eq!(committed(&log), expected, "{when}, round {round}");
-        assert_eq!(log.end_offset(), before.end_offset(), "{when}, round {round}");
+        assert_eq!(log.end_offset(), original.end_offset(), "{when}, round {round}");
         assert!(left_over(dir.path()).is_empty(), "{when}");
         let bases: Vec<_> = log.segments.read().iter().map(|segment| (segment.base, segment.size())).collect();
         assert!(bases.windows(2).all(|pair| pair[0].0 < pair[1].0), "{when}: {bases:?}");
@@ -87,16 +87,17 @@ fn survives(dir: &Path, before: &Log, expected: &[(String, String)], when: &str)
     }
 }
 
-/// Configurations in which the compaction creates one segment, a few, or as many as before.
+/// Configurations in which the compaction creates one segment, a few, or as many as before. The second element of
+/// each pair overrides the size at which a compacted segment is rolled.
 fn shapes() -> [(LogConfig, Option<u64>); 3] {
     let large = LogConfig { segment_bytes: 1 << 20, ..compacted() };
     [(large.clone(), None), (large, Some(600)), (compacted(), None)]
 }
 
-fn begin_as(log: &Arc<Log>, (config, most): &(LogConfig, Option<u64>)) -> Cleaning {
+fn begin_as(log: &Arc<Log>, (config, max_segment_bytes): &(LogConfig, Option<u64>)) -> Cleaning {
     log.set_config(config.clone());
     let mut cleaning = begin(log, SETTINGS, NOW).unwrap();
-    cleaning.max_segment_bytes = most.unwrap_or(cleaning.max_segment_bytes);
+    cleaning.max_segment_bytes = max_segment_bytes.unwrap_or(cleaning.max_segment_bytes);
     cleaning
 }
 
@@ -151,10 +152,10 @@ fn a_crash_while_segments_are_swapped_loses_nothing() {
         finish(begin_as(&log, shape)).unwrap();
         let new = bases(&log);
         let mut failed = 0;
-        for (bases, marker) in [(&new, ".swap"), (&old, ".deleted")] {
+        for (bases, stage) in [(&new, ".swap"), (&old, ".deleted")] {
             for base in bases {
                 for suffix in ["log", "index", "timeindex", "txnindex"] {
-                    failed += usize::from(obstructed(&format!("{base:020}.{suffix}{marker}"), shape));
+                    failed += usize::from(obstructed(&format!("{base:020}.{suffix}{stage}"), shape));
                 }
             }
         }
@@ -190,8 +191,8 @@ fn a_second_crash_during_recovery_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
     let expected = committed(&log);
-    let whole = host::fs::read(dir.path().join("00000000000000000000.log")).unwrap();
-    let last = model::batch::Batches::new(&whole).map(Result::unwrap).last().unwrap();
+    let first_segment = host::fs::read(dir.path().join("00000000000000000000.log")).unwrap();
+    let last = model::batch::Batches::new(&first_segment).map(Result::unwrap).last().unwrap();
     let put = |name: String, bytes: &[u8]| {
         host::fs::File::create_new(dir.path().join(name)).unwrap().write_all_at(bytes, 0).unwrap();
     };
@@ -200,15 +201,15 @@ fn a_second_crash_during_recovery_loses_nothing() {
         put(format!("{:020}.{suffix}.cleaned", 0), b"");
         put(format!("{base:020}.{suffix}.swap"), b"");
     }
-    put(format!("{:020}.log.cleaned", 0), &whole);
+    put(format!("{:020}.log.cleaned", 0), &first_segment);
     put(format!("{base:020}.log.swap"), last.bytes());
     let is_swap = |name: &str| name.ends_with(".swap");
-    survives(dir.path(), &log, &expected, "one of two segments is complete");
+    survives(dir.path(), &log, &expected, "after one of two segments was renamed to .swap");
     // Simulate a crash after each file that recovery removes. Recovery removes the `.swap` files first, so sort them to
     // the front.
-    let mut left = left_over(dir.path());
-    left.sort_by_key(|name| !is_swap(name));
-    for name in left {
+    let mut leftovers = left_over(dir.path());
+    leftovers.sort_by_key(|name| !is_swap(name));
+    for name in leftovers {
         host::fs::remove_file(dir.path().join(&name)).unwrap();
         survives(dir.path(), &log, &expected, &format!("without {name}"));
     }

@@ -14,7 +14,7 @@ const PRODUCERS: usize = 3;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Appends a batch from a producer. Each record is given as a key and a value length, or `None` for a tombstone.
+    /// Appends a batch from a producer. Each record is a key and a value length; the length is `None` for a tombstone.
     Write(usize, Vec<(u8, Option<u8>)>),
     /// Sends the last batch of a producer again.
     Retry(usize),
@@ -22,15 +22,16 @@ enum Step {
     Transact(usize, Vec<u8>, bool),
     Roll,
     /// Starts a compaction and runs part of it. The fields are the offset map's capacity in keys, and the number of
-    /// steps to run.
+    /// cleaner steps to run.
     Begin(u64, usize),
-    /// Continues the compaction for this many steps.
+    /// Continues the compaction for this many cleaner steps.
     Continue(usize),
     /// Completes the compaction.
     Finish,
     /// Advances the clock.
     Wait(i64),
     DeleteFiles,
+    /// Closes the log cleanly and reopens it.
     Close,
     Crash,
     /// Reads the log. The fields are the fetch offset (relative to the log start offset) and the fetch size.
@@ -67,9 +68,11 @@ struct World {
     cleaning: Option<Cleaning>,
     /// All committed records.
     records: Vec<Record>,
+    /// The offsets of the aborted records.
     aborted: Vec<i64>,
     /// For each producer, the next sequence number, and the last batch with its offset.
     producers: Vec<(i32, Option<(bytes::Bytes, i64)>)>,
+    /// The time elapsed since `NOW`.
     now_ms: i64,
 }
 
@@ -99,6 +102,7 @@ impl World {
         first
     }
 
+    /// Adds records to the list of committed records. Does not touch the log.
     fn commit(&mut self, first: i64, records: Vec<(String, String)>) {
         let records = (first..).zip(records);
         self.records.extend(records.map(|(at, (key, value))| (at, key, Some(value).filter(|value| !value.is_empty()))));
@@ -162,9 +166,9 @@ impl World {
             }
             Step::Crash => {
                 // Leak the running compaction instead of dropping it, so that its files stay behind as in a crash.
-                let left = self.cleaning.take();
+                let abandoned = self.cleaning.take();
                 self.log = reopen(self.dir.path(), false, &self.log);
-                std::mem::forget(left);
+                std::mem::forget(abandoned);
             }
             Step::Read(from, max) => self.read(*from, *max),
         }
@@ -197,26 +201,26 @@ impl World {
         let found = read_contents(&self.log, Offset(from), max);
         assert!(found.windows(2).all(|pair| pair[0].0 < pair[1].0), "{found:?}");
         let aborted = self.log.aborted_txns(Offset(from), end).unwrap();
-        let mut table: BTreeMap<String, Record> = BTreeMap::new();
+        let mut last_by_key: BTreeMap<String, Record> = BTreeMap::new();
         for (offset, record) in found {
             let Some((key, value)) = record.split_once('=') else { continue };
             if self.aborted.contains(&offset) {
                 let is_known = |t: &crate::log::AbortedTxn| (t.first_offset.0..t.last_offset.0).contains(&offset);
-                assert!(aborted.iter().any(is_known), "the record at {offset} is aborted, but not in {aborted:?}");
+                assert!(aborted.iter().any(is_known), "aborted offset {offset} is not covered by {aborted:?}");
                 continue;
             }
             let record = (offset, key.to_owned(), Some(value.to_owned()).filter(|value| value != "-"));
             assert!(self.records.contains(&record), "{record:?} was never written");
-            table.insert(key.to_owned(), record);
+            last_by_key.insert(key.to_owned(), record);
         }
         let mut expected: BTreeMap<String, Record> = BTreeMap::new();
         for record in self.records.iter().filter(|(offset, ..)| *offset >= from) {
             expected.insert(record.1.clone(), record.clone());
         }
         // Allow a key to be missing if its last record is a tombstone, which compaction may have removed.
-        let is_gone = |key: &str| !table.contains_key(key);
+        let is_gone = |key: &str| !last_by_key.contains_key(key);
         expected.retain(|key, (_, _, value)| value.is_some() || !is_gone(key));
-        assert_eq!(table, expected);
+        assert_eq!(last_by_key, expected);
     }
 
     fn check(&self) {

@@ -44,6 +44,7 @@ pub(super) fn keyed(records: &[(&str, &str)], settings: BatchSettings) -> bytes:
     builder.build().unwrap()
 }
 
+/// Appends one batch with these settings, and advances the high watermark.
 pub(super) fn put_as(log: &Log, records: &[(&str, &str)], settings: BatchSettings) -> LogAppendInfo {
     let appended = log.append_as_leader(&check(keyed(records, settings)), EPOCH, NOW).unwrap();
     log.set_high_watermark(log.end_offset());
@@ -58,6 +59,7 @@ pub(super) fn in_transaction(id: i64, sequence: i32) -> BatchSettings {
     BatchSettings { is_transactional: true, ..idempotent(&[], id, 0, sequence) }
 }
 
+/// Appends a commit or abort marker for producer `id`, and advances the high watermark.
 pub(super) fn end(log: &Log, id: i64, commit: bool) {
     let marker = EndTransactionMarker { commit, coordinator_epoch: 0, timestamp: NOW };
     let bytes = marker.batch(ProducerId(id), ProducerEpoch(0)).unwrap();
@@ -107,7 +109,7 @@ pub(super) fn one_line(log: &Log) -> String {
     all.iter().map(|(offset, record)| format!("{offset}:{record}")).collect::<Vec<_>>().join(" ")
 }
 
-/// The last value of each key, without tombstones.
+/// The last value of each key. Deleted keys are omitted.
 pub(super) fn table(log: &Log) -> BTreeMap<String, String> {
     let mut table = BTreeMap::new();
     for (_, record) in read_contents(log, log.start_offset(), 1 << 20) {

@@ -15,10 +15,12 @@ pub(super) fn small() -> LogConfig {
     LogConfig { segment_bytes: 2000, index_interval_bytes: 150, ..LogConfig::default() }
 }
 
+/// Opens or creates the log in `dir`, with recovery as after an unclean shutdown.
 pub(super) fn unclean(dir: &tempfile::TempDir, config: LogConfig) -> Log {
     Log::open(OpenOptions::new(dir.path(), config), NOW).unwrap()
 }
 
+/// Opens the log in `dir` as after a clean shutdown.
 pub(super) fn clean(dir: &tempfile::TempDir, config: LogConfig) -> Log {
     Log::open(
         OpenOptions { clean: true, high_watermark: Offset(i64::MAX), ..OpenOptions::new(dir.path(), config) },
@@ -36,6 +38,7 @@ pub(super) fn batch(values: &[&str], timestamp: Timestamp, settings: BatchSettin
     builder.build().unwrap()
 }
 
+/// Returns a validated batch with the default settings.
 pub(super) fn plain(values: &[&str], timestamp: Timestamp) -> Validated {
     check(batch(values, timestamp, BatchSettings::default()))
 }
@@ -54,6 +57,7 @@ pub(super) fn check(bytes: Bytes) -> Validated {
     validate(&bytes, &Rules::default(), NOW).unwrap()
 }
 
+/// Appends one batch as the leader, and advances the high watermark to the log end offset.
 pub(super) fn append(log: &Log, values: &[&str]) -> LogAppendInfo {
     let appended = log.append_as_leader(&plain(values, NOW), EPOCH, NOW).unwrap();
     log.set_high_watermark(log.end_offset());

@@ -22,6 +22,7 @@ enum Step {
     DeleteRecords(i64),
     /// Applies `retention.bytes`.
     Retain(i64),
+    /// Closes the log cleanly and reopens it.
     Close,
     /// A crash that leaves this many garbage bytes at the end.
     Crash(usize),
@@ -44,7 +45,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => Just(Step::Close),
         1 => (0usize..100).prop_map(Step::Crash),
         3 => (0i64..200, 0usize..3000).prop_map(|(from, max)| Step::Read(from, max)),
-        2 => (0i64..200, 0i64..50, 0usize..3000).prop_map(|(from, end, max)| Step::ReadUpTo(from, end, max)),
+        2 => (0i64..200, 0i64..50, 0usize..3000).prop_map(|(from, unread, max)| Step::ReadUpTo(from, unread, max)),
     ];
     prop::collection::vec(step, 1..80)
 }
@@ -119,13 +120,14 @@ impl World {
                 self.records.retain(|(offset, _)| *offset < to);
                 self.batches.retain(|(base, _)| *base < to);
                 self.epochs.retain(|(_, start)| *start < to);
-                // Expect the log to end at `to`, even if an offset gap precedes it. Only a restart drops that gap.
+                // Expect the log to end at `to`, even if an offset gap precedes it. After a restart, the log may
+                // end before that gap.
                 self.end = to;
                 self.start = self.start.min(to);
                 self.log.set_high_watermark(Offset(to));
             }
-            Step::DeleteRecords(some) => {
-                self.start = (self.start + some).min(self.end);
+            Step::DeleteRecords(count) => {
+                self.start = (self.start + count).min(self.end);
                 self.log.increment_log_start_offset(Offset(self.start)).unwrap();
             }
             Step::Retain(bytes) => {
@@ -139,11 +141,11 @@ impl World {
                 self.log.close().unwrap();
                 self.reopen(true);
             }
-            Step::Crash(rubbish) => {
+            Step::Crash(garbage_len) => {
                 let logs = host::fs::list_dir(self.dir.path()).unwrap();
                 let active = logs.into_iter().rfind(|entry| entry.name.ends_with(".log")).unwrap();
                 let file = host::fs::File::open_rw(&active.path).unwrap();
-                file.write_all_at(&vec![0x20; rubbish], active.len).unwrap();
+                file.write_all_at(&vec![0x20; garbage_len], active.len).unwrap();
                 self.reopen(false);
             }
             Step::Read(from, max) => {

@@ -51,9 +51,10 @@ struct World {
     disk: Arc<Disk>,
     logs: Option<LogManager>,
     now: Timestamp,
-    /// The previous operation, as numbered in `step`, and a random bit. After a truncation, a 0 bit forces the next
-    /// operation to be a write to the same log.
+    /// The number of the previous operation (see `step`), and a coin toss (0 or 1). If that operation was a truncation
+    /// and the toss is 0, the next operation writes to the same log.
     last: Option<(u64, u64)>,
+    /// The topic of the previous operation.
     name: &'static str,
     /// The topics in the simulated cluster metadata. A topic is added or removed here before its log is created
     /// or deleted.
@@ -98,19 +99,19 @@ impl World {
 
     fn start(&mut self) {
         let config = LogManagerConfig {
-            recovery_threads_per_dir: std::num::NonZeroUsize::MIN,
             // Use one recovery thread per directory to keep histories reproducible. A history with two directories
             // still uses two threads, so it may vary between runs.
+            recovery_threads_per_dir: std::num::NonZeroUsize::MIN,
             ..LogManagerConfig::new(
                 NodeId(1),
                 (0..self.dirs).map(|dir| self.root.path().join(dir.to_string())).collect(),
             )
         };
         let logs = LogManager::open(config, self.now).unwrap();
-        let is_stray = |at: &TopicPartition, id: Option<TopicId>| {
-            self.topics.get(at).is_none_or(|(known, _)| id.is_some_and(|id| id != *known))
+        let is_stray = |partition: &TopicPartition, id: Option<TopicId>| {
+            self.topics.get(partition).is_none_or(|(known, _)| id.is_some_and(|id| id != *known))
         };
-        let assigned = |at: &TopicPartition| self.assigned.get(at).copied();
+        let assigned = |partition: &TopicPartition| self.assigned.get(partition).copied();
         logs.load(|topic| config_of(topic.as_str()), is_stray, assigned, self.now).unwrap();
         self.logs = Some(logs);
     }
@@ -133,12 +134,13 @@ impl World {
     }
 
     fn step(&mut self) {
+        // Stay on the same topic after a truncation (13..16) or a deletion (20).
         let name = match (self.last, &self.name) {
             (Some((13..16 | 20, _)), name) => *name,
             _ => ["plain", "other", "compacted"][self.dice.below(3) as usize],
         };
         self.name = name;
-        let at = TopicPartition::new(name, 0);
+        let partition = TopicPartition::new(name, 0);
         let logs = self.logs.take().unwrap();
         // Favour writes right after a deletion or truncation, when stale checkpoints are most dangerous.
         let step = match self.last {
@@ -146,19 +148,19 @@ impl World {
             _ => self.dice.below(24),
         };
         self.last = Some((step, self.dice.below(2)));
-        let log = match self.topics.get(&at) {
-            Some((id, _)) => logs.get_or_create(&at, *id, None, &config_of(name)).unwrap(),
+        let log = match self.topics.get(&partition) {
+            Some((id, _)) => logs.get_or_create(&partition, *id, None, &config_of(name)).unwrap(),
             None => {
                 let id = host::random::uuid();
                 self.history.push(format!("create {name}"));
-                self.topics.insert(at.clone(), (id, ExpectedLog::new(config_of(name).compact)));
-                logs.get_or_create(&at, id, None, &config_of(name)).unwrap()
+                self.topics.insert(partition.clone(), (id, ExpectedLog::new(config_of(name).compact)));
+                logs.get_or_create(&partition, id, None, &config_of(name)).unwrap()
             }
         };
-        let (id, expected) = self.topics.get_mut(&at).unwrap();
+        let (id, expected) = self.topics.get_mut(&partition).unwrap();
         let dice = &mut self.dice;
         self.now = self.now.plus_ms(10);
-        let did = match step {
+        let description = match step {
             0..8 => expected.append(&log, dice, self.now),
             8 => {
                 expected.epoch += 1;
@@ -179,19 +181,19 @@ impl World {
                 "flush sealed segments".to_owned()
             }
             13 | 14 => {
-                let did = expected.truncate(&log, dice, self.now);
+                let description = expected.truncate(&log, dice, self.now);
                 // Sometimes append more, so that the log grows past the recovery point that was checkpointed before the
                 // truncation.
                 let more = dice.below(2) * dice.below(15);
                 (0..more).for_each(|n| drop(expected.append(&log, dice, self.now.plus_ms(n as i64 * 10))));
                 self.now = self.now.plus_ms(200);
-                format!("{did} and append {more} times")
+                format!("{description} and append {more} times")
             }
             15 => {
                 let to = log.end_offset().plus(dice.below(30) as i64 - 10).max(Offset(0));
                 expected.restart(&log, to);
                 log.truncate_fully_and_start_at(to, self.now).unwrap();
-                format!("restart at {to}")
+                format!("truncate fully and start at {to}")
             }
             16 => {
                 let to = log.start_offset().plus(dice.below(20) as i64).min(log.high_watermark());
@@ -212,26 +214,26 @@ impl World {
                 logs.tick(self.now);
                 "tick".to_owned()
             }
-            22 if self.dirs > 1 => match logs.future_log(&at) {
+            22 if self.dirs > 1 => match logs.future_log(&partition) {
                 None => {
-                    let here = logs.dir_of(&at).unwrap();
+                    let here = logs.dir_of(&partition).unwrap();
                     let there = logs.dirs().find(|dir| !Arc::ptr_eq(dir, &here)).unwrap().clone();
-                    logs.create_future_log(&at, *id, &there, &config_of(name)).unwrap();
+                    logs.create_future_log(&partition, *id, &there, &config_of(name)).unwrap();
                     "create a future log".to_owned()
                 }
                 Some((future, dir)) => {
                     while future.copy_from(&log, 1000, self.now).unwrap() != CopyStep::CaughtUp {}
                     logs.write_log_start_checkpoint(&dir);
-                    self.assigned.insert(at.clone(), dir.id());
+                    self.assigned.insert(partition.clone(), dir.id());
                     future.finish_copy(&log).unwrap();
-                    logs.replace_current_with_future_log(&at).unwrap();
+                    logs.replace_current_with_future_log(&partition).unwrap();
                     "move".to_owned()
                 }
             },
             20 => {
-                self.topics.remove(&at);
-                self.assigned.remove(&at);
-                logs.delete(&at).unwrap();
+                self.topics.remove(&partition);
+                self.assigned.remove(&partition);
+                logs.delete(&partition).unwrap();
                 "delete".to_owned()
             }
             21 => {
@@ -245,7 +247,7 @@ impl World {
                 if !self.disk.is_cut() {
                     self.topics.values_mut().for_each(|(_, expected)| expected.closed());
                 }
-                self.history.push("clean restart".to_owned());
+                self.history.push("clean shutdown".to_owned());
                 if self.dice.below(2) == 0 {
                     // Cut the power now, while the broker is down.
                     self.disk.cut_in(0);
@@ -255,7 +257,7 @@ impl World {
                 return;
             }
         };
-        self.history.push(format!("{name}: {did}, end {}", log.end_offset()));
+        self.history.push(format!("{name}: {description}, end {}", log.end_offset()));
         self.logs = Some(logs);
     }
 
@@ -263,8 +265,8 @@ impl World {
     fn restore_power(&mut self) {
         self.logs = None;
         let root = directory();
-        let names = if self.dice.below(3) == 0 { Names::Posix } else { Names::Journaled };
-        self.disk.leave(root.path(), names, self.dice.below(u64::MAX)).unwrap();
+        let survival_rule = if self.dice.below(3) == 0 { Names::Posix } else { Names::Journaled };
+        self.disk.leave(root.path(), survival_rule, self.dice.below(u64::MAX)).unwrap();
         self.disk = Disk::watch(root.path()).unwrap();
         self.root = root;
         let dirs = 0..self.dirs;
@@ -273,15 +275,15 @@ impl World {
             host::fs::exists(marker)
         });
         let found: Vec<_> = dirs.map(|dir| listing(&self.root.path().join(dir.to_string()))).collect();
-        self.history.push(format!("power cut, {names:?}, clean: {is_clean}, {found:?}"));
+        self.history.push(format!("power cut, {survival_rule:?}, clean: {is_clean}, {found:?}"));
         self.start();
         let logs = self.logs.as_ref().unwrap();
-        for (at, (id, expected)) in &mut self.topics {
-            match logs.get(at) {
-                Some(log) => expected.check(&log, is_clean, names),
+        for (partition, (id, expected)) in &mut self.topics {
+            match logs.get(partition) {
+                Some(log) => expected.check(&log, is_clean, survival_rule),
                 None => expected.check_missing(),
             }
-            let log = logs.get_or_create(at, *id, None, &config_of(at.topic.as_str())).unwrap();
+            let log = logs.get_or_create(partition, *id, None, &config_of(partition.topic.as_str())).unwrap();
             expected.found(&log);
         }
     }
@@ -322,6 +324,6 @@ fn a_power_cut_loses_no_synced_record() {
     let requested = requested.as_deref().and_then(|range| range.split_once(".."));
     let seeds = requested.map_or(SEEDS, |(from, to)| from.parse().unwrap()..to.parse().unwrap());
     let failed: Vec<String> = seeds.filter_map(|seed| play(seed).err()).collect();
-    let heads: Vec<&str> = failed.iter().filter_map(|history| history.lines().next()).collect();
-    assert!(failed.is_empty(), "{} histories failed: {heads:#?}\nthe first:\n{}", failed.len(), failed[0]);
+    let first_lines: Vec<&str> = failed.iter().filter_map(|history| history.lines().next()).collect();
+    assert!(failed.is_empty(), "{} histories failed: {first_lines:#?}\nthe first:\n{}", failed.len(), failed[0]);
 }

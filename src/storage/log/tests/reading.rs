@@ -13,22 +13,26 @@ fn a_read_respects_its_limits() {
     for _ in 0..50 {
         append(&log, &["0123456789"; 5]);
     }
-    let one = log.read(Offset(0), 0, Offset(5), true).unwrap().len;
+    let batch_len = log.read(Offset(0), 0, Offset(5), true).unwrap().len;
     let offsets = |slice: &crate::log::Slice| {
         let bytes = slice.read_all().unwrap();
         let all: Vec<_> =
             Batches::new(&bytes).map(|batch| batch.unwrap()).map(|b| (b.base_offset().0, b.next_offset().0)).collect();
         (all.first().unwrap().0, all.last().unwrap().1)
     };
-    let read = |from: i64, max: u32, upto: i64, min_one: bool| {
-        log.read(Offset(from), max as usize, Offset(upto), min_one).unwrap()
+    let read = |from: i64, max_bytes: u32, upto: i64, at_least_one_batch: bool| {
+        log.read(Offset(from), max_bytes as usize, Offset(upto), at_least_one_batch).unwrap()
     };
     assert_eq!(offsets(&read(7, 1 << 20, 250, false)), (5, 250), "the read should start with the batch of offset 7");
-    assert_eq!(offsets(&read(7, one * 3 + 7, 250, false)), (5, 20), "only whole batches should be read");
-    assert_eq!(read(7, one * 3 + 7, 250, false).next_offset, Offset(20));
-    assert_eq!(offsets(&read(100, one - 1, 250, true)), (100, 105), "an oversized first batch should be returned");
-    let none = read(100, one - 1, 250, false);
-    assert!(none.first_batch_larger_than_max && none.len == 0);
+    assert_eq!(offsets(&read(7, batch_len * 3 + 7, 250, false)), (5, 20), "only whole batches should be read");
+    assert_eq!(read(7, batch_len * 3 + 7, 250, false).next_offset, Offset(20));
+    assert_eq!(
+        offsets(&read(100, batch_len - 1, 250, true)),
+        (100, 105),
+        "an oversized first batch should be returned"
+    );
+    let empty = read(100, batch_len - 1, 250, false);
+    assert!(empty.first_batch_larger_than_max && empty.len == 0);
     assert_eq!(offsets(&read(100, 1 << 20, 130, false)), (100, 130), "the read should stop at `upto`");
     assert_eq!(offsets(&read(100, 1 << 20, 133, false)), (100, 130), "a batch that spans `upto` should be omitted");
     assert_eq!(read(100, 1 << 20, 100, true).len, 0);
@@ -55,7 +59,7 @@ fn no_record_is_skipped_at_the_end_of_a_segment() {
 }
 
 #[test]
-fn the_high_watermark_cannot_be_set_lower_or_beyond_the_log_end_offset() {
+fn the_high_watermark_cannot_be_lowered_or_set_beyond_the_log_end_offset() {
     let dir = tempfile::tempdir().unwrap();
     let log = unclean(&dir, small());
     append(&log, &["a", "b", "c"]);
@@ -66,7 +70,7 @@ fn the_high_watermark_cannot_be_set_lower_or_beyond_the_log_end_offset() {
 }
 
 #[test]
-fn reads_continue_after_a_gap() {
+fn reads_continue_after_a_gap_in_the_offsets() {
     let dir = tempfile::tempdir().unwrap();
     let log = unclean(&dir, small());
     for base in [0, 3, 1000, 5_000_000_000] {
@@ -84,7 +88,7 @@ fn reads_continue_after_a_gap() {
 }
 
 #[test]
-fn readers_continue_when_their_segment_is_deleted() {
+fn a_slice_stays_readable_after_its_segment_is_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let log = unclean(&dir, LogConfig { retention_bytes: 0, file_delete_delay_ms: 0, ..small() });
     for _ in 0..100 {
@@ -115,9 +119,9 @@ fn offsets_are_found_by_timestamp() {
     let all: Vec<(i64, i64)> = (0i64..).zip(times.iter().flat_map(|t| [*t, t + 1, t + 2])).collect();
     let largest = all.iter().map(|(_, time)| *time).max().unwrap();
     assert!(log.segment_count() > 3);
-    for ask in (0..largest + 20).step_by(7) {
-        let expected = all.iter().find(|(_, time)| *time >= ask).map(|(o, t)| (at(*t), Offset(*o), LeaderEpoch(3)));
-        assert_eq!(log.offset_for_timestamp(at(ask)).unwrap(), expected, "{ask}");
+    for target in (0..largest + 20).step_by(7) {
+        let expected = all.iter().find(|(_, time)| *time >= target).map(|(o, t)| (at(*t), Offset(*o), LeaderEpoch(3)));
+        assert_eq!(log.offset_for_timestamp(at(target)).unwrap(), expected, "{target}");
     }
     let newest = all.iter().find(|(_, time)| *time == largest).map(|(o, t)| (at(*t), Offset(*o), LeaderEpoch(3)));
     assert_eq!(log.max_timestamp_offset().unwrap(), newest);

@@ -91,8 +91,8 @@ fn an_incomplete_batch_at_the_end_is_truncated() {
         assert_eq!(file.len().unwrap(), start);
         // Fill the rest of the batch with garbage or zeros, as a file system may do in a crash.
         file.write_all_at(&vec![(cut_at % 2 * 0xa5) as u8; (len - cut_at) as usize], cut_at).unwrap();
-        let rest = (cut_at - start) as usize;
-        file.write_all_at(&whole[start as usize..start as usize + rest], start).unwrap();
+        let kept = (cut_at - start) as usize;
+        file.write_all_at(&whole[start as usize..start as usize + kept], start).unwrap();
         assert_eq!(unclean(&dir, small()).end_offset(), Offset(118), "{cut_at}");
         file.write_all_at(&whole, 0).unwrap();
         assert_eq!(unclean(&dir, small()).end_offset(), Offset(120));
@@ -103,9 +103,9 @@ fn an_incomplete_batch_at_the_end_is_truncated() {
 fn recovery_truncates_the_log_at_the_first_corrupt_batch() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir);
-    let second = log.read(Offset(0), 1 << 20, log.end_offset(), true).unwrap().next_offset;
+    let second_segment_base = log.read(Offset(0), 1 << 20, log.end_offset(), true).unwrap().next_offset;
     drop(log);
-    let path = dir.path().join(format!("{:020}.log", second.0));
+    let path = dir.path().join(format!("{:020}.log", second_segment_base.0));
     let mut bytes = host::fs::read(&path).unwrap();
     bytes[300] ^= 1;
     File::open_rw(&path).unwrap().write_all_at(&bytes, 0).unwrap();
@@ -113,7 +113,7 @@ fn recovery_truncates_the_log_at_the_first_corrupt_batch() {
     assert_eq!(Log::open(options, NOW).unwrap().end_offset(), Offset(120), "recovery should skip flushed segments");
     let log = unclean(&dir, small());
     let end = log.end_offset();
-    assert!(end > second && end.0 < second.0 + 8, "{end}");
+    assert!(end > second_segment_base && end.0 < second_segment_base.0 + 8, "{end}");
     assert_eq!((log.segment_count(), records(&log, Offset(0), 100).len() as i64), (2, end.0));
     assert_eq!(log.files_to_remove(), 3, "the files of the third segment should await removal");
 }
@@ -194,7 +194,7 @@ fn an_interrupted_swap_is_completed_or_reverted() {
     let put = |name: &str, bytes: &[u8]| host::fs::write_atomically(dir.path().join(name), bytes).unwrap();
     put("00000000000000000000.log.deleted", b"old");
     put("00000000000000000000.timeindex.cleaned", b"half");
-    put("00000000000000000000.log.swap", b"of a split that did not end");
+    put("00000000000000000000.log.swap", b"left by an interrupted split");
     put("00000000000000000777.index", b"12345678");
     assert_eq!(records(&clean(&dir, small()), Offset(0), 1000), all);
     assert_eq!(names(&dir), good);
@@ -212,7 +212,7 @@ fn an_interrupted_swap_is_completed_or_reverted() {
 }
 
 #[test]
-fn old_record_formats_are_rejected_and_not_changed() {
+fn a_segment_in_an_old_record_format_is_rejected_and_left_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     filled(&dir).close().unwrap();
     let path = dir.path().join("00000000000000000000.log");
@@ -259,14 +259,14 @@ fn the_recovery_point_does_not_advance_while_an_earlier_flush_is_running() {
         let flushing = log.flushing.lock();
         let unsynced = log.writer.lock().take_unsynced();
         assert!(unsynced.epochs && unsynced.files);
-        let (done, other) = std::sync::mpsc::channel();
+        let (done, second_flush) = std::sync::mpsc::channel();
         let log = &log;
         scope.spawn(move || done.send(log.flush(Offset(120))).unwrap());
-        other.recv_timeout(std::time::Duration::from_millis(100)).unwrap_err();
+        second_flush.recv_timeout(std::time::Duration::from_millis(100)).unwrap_err();
         assert_eq!(log.recovery_point(), Offset(0));
         append(log, &["appends continue"]);
         drop(flushing);
-        other.recv().unwrap().unwrap();
+        second_flush.recv().unwrap().unwrap();
         assert_eq!(log.recovery_point(), Offset(121));
     });
 }

@@ -18,10 +18,10 @@ fn retention_by_size_deletes_only_committed_segments() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir, LogConfig { retention_bytes: 3000, retention_ms: -1, ..small() }, 200);
     assert_eq!(log.enforce_retention(NOW).unwrap(), 0, "nothing should be deleted while the high watermark is 0");
-    let second = log.read(Offset(0), 1 << 20, log.end_offset(), true).unwrap().next_offset;
-    log.set_high_watermark(second);
+    let second_segment_base = log.read(Offset(0), 1 << 20, log.end_offset(), true).unwrap().next_offset;
+    log.set_high_watermark(second_segment_base);
     assert_eq!(log.enforce_retention(NOW).unwrap(), 1);
-    assert_eq!(log.start_offset(), second);
+    assert_eq!(log.start_offset(), second_segment_base);
     log.set_high_watermark(log.end_offset());
     assert!(log.enforce_retention(NOW).unwrap() > 2);
     assert!((3000..5000).contains(&log.size()), "{}", log.size());
@@ -97,7 +97,7 @@ fn a_truncated_log_ends_at_the_requested_offset() {
 }
 
 #[test]
-fn a_log_can_be_truncated_fully_and_restarted() {
+fn a_fully_truncated_log_starts_at_the_given_offset() {
     let dir = tempfile::tempdir().unwrap();
     let log = filled(&dir, small(), 100);
     log.truncate_fully_and_start_at(Offset(5000), NOW).unwrap();

@@ -61,7 +61,7 @@ fn aborted_transactions_are_found_before_and_after_a_restart() {
         let dir = tempfile::tempdir().unwrap();
         let log = unclean(&dir, config.clone());
         append_transactions(&log);
-        let ask = |log: &Log| {
+        let assert_aborted = |log: &Log| {
             assert_eq!(aborted(log, 0, 8), expected);
             assert_eq!(aborted(log, 0, 1), expected[..1], "a transaction that ends after the range should be found");
             assert_eq!(aborted(log, 4, 8), expected[1..]);
@@ -69,13 +69,13 @@ fn aborted_transactions_are_found_before_and_after_a_restart() {
             let slice = log.read(Offset(5), 1, log.end_offset(), true).unwrap();
             assert_eq!(log.aborted_in(&slice).unwrap().len(), 1);
         };
-        ask(&log);
+        assert_aborted(&log);
         drop(log);
         let log = unclean(&dir, config.clone());
-        ask(&log);
+        assert_aborted(&log);
         log.close().unwrap();
         let log = clean(&dir, config.clone());
-        ask(&log);
+        assert_aborted(&log);
         log.truncate_to(Offset(6), NOW).unwrap();
         assert_eq!(aborted(&log, 0, 8), expected[..1]);
         assert_eq!(log.last_stable_offset(), Offset(4), "truncating a marker should reopen its transaction");
@@ -99,7 +99,7 @@ fn readers_do_not_open_a_transaction_index_before_it_exists() {
 }
 
 #[test]
-fn a_slice_is_out_of_range_once_retention_has_deleted_its_aborted_transactions() {
+fn looking_up_aborted_transactions_fails_once_retention_has_deleted_the_segment() {
     let dir = tempfile::tempdir().unwrap();
     let log = unclean(&dir, LogConfig { retention_bytes: 0, ..small() });
     append_transactions(&log);

@@ -35,6 +35,7 @@ fn compact(logs: &LogManager) -> Option<String> {
     Some(job.partition().to_string())
 }
 
+/// Returns the entries of the `cleaner-offset-checkpoint` file in the first log directory.
 fn written(root: &Path) -> Vec<(String, i64)> {
     let found = checkpoints::read(&root.join("0"), checkpoints::CLEANED).unwrap();
     found.into_iter().map(|(at, offset)| (at.to_string(), offset.0)).collect()
@@ -123,8 +124,8 @@ fn an_uncleanable_log_does_not_block_the_others() {
     filled(&logs, "good", 3, compacted(false));
     let path = root.path().join("0/bad-0/00000000000000000000.log");
     host::fs::File::open_rw(path).unwrap().write_all_at(&[0xff], 65).unwrap();
-    let done: Vec<_> = std::iter::from_fn(|| compact(&logs)).collect();
-    assert_eq!(done, ["bad-0", "good-0"], "each log should be chosen once");
+    let chosen: Vec<_> = std::iter::from_fn(|| compact(&logs)).collect();
+    assert_eq!(chosen, ["bad-0", "good-0"], "each log should be chosen once");
     assert!(logs.get(&at("bad", 0)).unwrap().is_cleaning_blocked());
     assert!(!logs.has_offline());
     assert_eq!(written(root.path()), [("good-0".to_owned(), 3)]);
@@ -198,10 +199,10 @@ fn a_compacted_log_keeps_its_records_when_it_is_moved_to_a_new_disk_by_hand() {
     logs.shutdown(BrokerEpoch(1));
     host::fs::create_dir_all(root.path().join("1")).unwrap();
     host::fs::rename(root.path().join("0/t-0"), root.path().join("1/t-0")).unwrap();
-    for start in ["after the move", "after a crash"] {
+    for when in ["after the move", "after a crash"] {
         let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
         logs.load(|_| compacted(false), |_, _| false, |_| None, now()).unwrap();
-        assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(3), "{start}");
+        assert_eq!(logs.get(&at("t", 0)).unwrap().end_offset(), Offset(3), "{when}");
         assert!(logs.dirs().all(|dir| logs.write_checkpoints(dir)));
     }
 }

@@ -38,7 +38,8 @@ fn checked(bytes: &Bytes, origin: AppendOrigin) -> Validated {
     validate(bytes, &Rules { origin, ..Rules::default() }, now()).unwrap()
 }
 
-/// Appends a batch with one record. Every third batch is transactional: two with data, then a transaction marker.
+/// Appends a batch with one record. Every third batch belongs to a transactional producer, whose transactions each
+/// consist of two data batches and a marker.
 fn write(log: &Log, n: i64) -> Result<(), crate::log::AppendError> {
     let (id, epoch) = (ProducerId(n % 3), LeaderEpoch((n / 20) as i32));
     let validated = if n % 9 == 8 {
@@ -110,8 +111,8 @@ impl Node {
         node
     }
 
-    fn restart(&mut self, in_order: bool) {
-        if in_order {
+    fn restart(&mut self, clean_shutdown: bool) {
+        if clean_shutdown {
             self.logs.shutdown(BrokerEpoch(1));
         }
         for directory in &self.logs.dirs {
@@ -132,8 +133,8 @@ impl Node {
     fn flip(&self, dice: &mut Dice) -> String {
         let files = host::fs::list_dir(self.root.path().join("0/t-0")).unwrap();
         // Half of the time, choose among the `.log` files only, because the other files outnumber them.
-        let end = if dice.below(2) == 0 { ".log" } else { "" };
-        let files: Vec<_> = files.into_iter().filter(|file| file.len > 0 && file.name.ends_with(end)).collect();
+        let suffix = if dice.below(2) == 0 { ".log" } else { "" };
+        let files: Vec<_> = files.into_iter().filter(|file| file.len > 0 && file.name.ends_with(suffix)).collect();
         let file = &files[dice.below(files.len() as u64) as usize];
         let (byte, bit) = (dice.below(file.len), dice.below(8));
         let open = File::open_rw(&file.path).unwrap();
@@ -257,6 +258,7 @@ fn any_flipped_bit_affects_only_its_own_partition() {
     for seed in first..first + seeds {
         let mut dice = Dice(seed);
         let mut node = Node::start(dice.below(2) == 0);
+        // How to restart before and after the bit flip: 0 = not at all, 1 = cleanly, 2 = uncleanly.
         let (before, after) = (dice.below(3), dice.below(3));
         if before > 0 {
             node.restart(before == 1);
@@ -287,8 +289,9 @@ fn ten(logs: &LogManager) -> (Arc<Log>, File, Vec<u64>) {
     (0..10).for_each(|_| append(&log));
     let file = File::open_rw(log.dir().join("00000000000000000000.log")).unwrap();
     let bytes = host::fs::read(log.dir().join("00000000000000000000.log")).unwrap();
-    let ends = Batches::new(&bytes).scan(0, |at, batch| Some(std::mem::replace(at, *at + batch.unwrap().len() as u64)));
-    let starts = ends.collect();
+    let positions =
+        Batches::new(&bytes).scan(0, |at, batch| Some(std::mem::replace(at, *at + batch.unwrap().len() as u64)));
+    let starts = positions.collect();
     (log, file, starts)
 }
 

@@ -6,11 +6,11 @@ use host::fs::power::{Disk, Names};
 
 use super::*;
 
-/// Restarts after a SIGKILL. `ids` lists the partitions in the metadata, with their topic ids.
+/// Simulates a SIGKILL and a restart. `ids` lists the partitions in the metadata, with their topic ids.
 fn kill(root: &Path, logs: LogManager, ids: &[(TopicPartition, TopicId)]) -> LogManager {
     drop(logs);
     let logs = LogManager::open(config(root, 1), now()).unwrap();
-    let is_stray = |at: &TopicPartition, id| !ids.iter().any(|(known, of)| known == at && id == Some(*of));
+    let is_stray = |at: &TopicPartition, id| !ids.iter().any(|(known, known_id)| known == at && id == Some(*known_id));
     logs.load(|_| LogConfig::default(), is_stray, |_| None, now()).unwrap();
     logs
 }
@@ -38,22 +38,22 @@ fn a_recreated_topic_ignores_the_checkpoints_of_the_deleted_one() {
 }
 
 #[test]
-fn many_recreated_topics_need_one_write_of_each_checkpoint() {
+fn recreating_many_partitions_writes_each_checkpoint_only_once() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 1);
-    let all: Vec<_> = (0..50).map(|n| at("t", n)).collect();
-    all.iter().for_each(|at| append(&make(&logs, at).0));
+    let partitions: Vec<_> = (0..50).map(|n| at("t", n)).collect();
+    partitions.iter().for_each(|at| append(&make(&logs, at).0));
     logs.tick(now().plus_ms(31_000));
-    let files =
+    let inodes =
         || checkpoints::ALL.map(|name| std::fs::metadata(root.path().join("0").join(name)).map(|it| it.ino()).ok());
-    let before = files();
-    all.iter().for_each(|at| assert!(logs.delete(at).unwrap()));
-    assert_eq!(files(), before, "a deletion should write no checkpoint");
-    make(&logs, &all[0]);
-    let after = files();
+    let before = inodes();
+    partitions.iter().for_each(|at| assert!(logs.delete(at).unwrap()));
+    assert_eq!(inodes(), before, "a deletion should write no checkpoint");
+    make(&logs, &partitions[0]);
+    let after = inodes();
     assert_ne!(after, before);
-    all[1..].iter().for_each(|at| drop(make(&logs, at)));
-    assert_eq!(files(), after);
+    partitions[1..].iter().for_each(|at| drop(make(&logs, at)));
+    assert_eq!(inodes(), after);
 }
 
 #[test]
@@ -66,12 +66,13 @@ fn a_truncation_lowers_the_checkpoints() {
     log.roll(now()).unwrap();
     logs.flush_sealed();
     logs.tick(now().plus_ms(31_000));
-    let all = || checkpoints::ALL.map(|name| on_disk(root.path(), name, &at));
-    assert_eq!(all(), [Some(10), Some(7), Some(10), None]);
+    // In order: recovery point, log start offset, high watermark, cleaner checkpoint.
+    let offsets = || checkpoints::ALL.map(|name| on_disk(root.path(), name, &at));
+    assert_eq!(offsets(), [Some(10), Some(7), Some(10), None]);
     log.truncate_to(Offset(8), now()).unwrap();
-    assert_eq!(all(), [Some(7), Some(7), Some(8), None], "the truncated segment should need recovery");
+    assert_eq!(offsets(), [Some(7), Some(7), Some(8), None], "the recovery point should be below the new log end");
     log.truncate_fully_and_start_at(Offset(5), now()).unwrap();
-    assert_eq!(all(), [Some(4), Some(5), Some(5), None]);
+    assert_eq!(offsets(), [Some(4), Some(5), Some(5), None]);
 }
 
 #[test]
@@ -85,10 +86,10 @@ fn a_clean_shutdown_syncs_the_leader_epochs_of_an_idle_partition() {
     log.increment_log_start_offset(Offset(1)).unwrap();
     logs.shutdown(BrokerEpoch(1));
     for seed in 0..20 {
-        let left = tempfile::tempdir().unwrap();
-        disk.leave(left.path(), Names::Journaled, seed).unwrap();
-        assert!(host::fs::exists(left.path().join("0").join(CLEAN_SHUTDOWN_FILE)));
-        let logs = LogManager::open(config(left.path(), 1), now()).unwrap();
+        let after_power_cut = tempfile::tempdir().unwrap();
+        disk.leave(after_power_cut.path(), Names::Journaled, seed).unwrap();
+        assert!(host::fs::exists(after_power_cut.path().join("0").join(CLEAN_SHUTDOWN_FILE)));
+        let logs = LogManager::open(config(after_power_cut.path(), 1), now()).unwrap();
         logs.load(|_| LogConfig::default(), |_, found| found != Some(id), |_| None, now()).unwrap();
         assert_eq!(logs.get(&at).unwrap().latest_epoch(), Some(LeaderEpoch(0)), "seed {seed}");
     }
@@ -120,13 +121,13 @@ fn a_deleted_log_does_not_change_the_checkpoints_of_a_recreated_topic() {
     old.flush(Offset(10)).unwrap();
     assert!(logs.delete(&at).unwrap());
     let (new, _) = make(&logs, &at);
-    let all = || checkpoints::ALL.map(|name| on_disk(root.path(), name, &at));
+    let offsets = || checkpoints::ALL.map(|name| on_disk(root.path(), name, &at));
     old.roll(now()).unwrap();
-    assert_eq!(all(), [None; 4], "rolling the deleted log should write no recovery point");
+    assert_eq!(offsets(), [None; 4], "rolling the deleted log should write no recovery point");
 
     (0..3).for_each(|_| append(&new));
     logs.tick(now().plus_ms(31_000));
-    let before = all();
+    let before = offsets();
     old.truncate_to(Offset(1), now()).unwrap();
-    assert_eq!(all(), before, "truncating the deleted log should not lower any checkpoint");
+    assert_eq!(offsets(), before, "truncating the deleted log should not lower any checkpoint");
 }

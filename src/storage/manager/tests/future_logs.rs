@@ -72,7 +72,11 @@ fn a_future_log_replaces_the_current_one() {
     let log_move = LogMove::begin();
     let LogMove { logs, at, current, future, .. } = &log_move;
     assert_eq!(log_move.there(), [["t-0"], ["t-0.*-future"]]);
-    assert_eq!(future.copy_from(current, 1, now()).unwrap(), CopyStep::Copied(0), "step 1 should only set the start");
+    assert_eq!(
+        future.copy_from(current, 1, now()).unwrap(),
+        CopyStep::Copied(0),
+        "the first step should only set the log start offset"
+    );
     let lags = |logs: &LogManager| -> Vec<(bool, i64)> {
         logs.describe().iter().flat_map(|dir| dir.logs.iter().map(|log| (log.is_future, log.offset_lag))).collect()
     };
@@ -120,16 +124,16 @@ fn copying_to_a_future_log_resumes_after_a_crash() {
     let copied = log_move.future.end_offset();
     assert!(copied > Offset(3) && copied < Offset(10));
     // Restart with metadata that already assigns the new directory, although the future log has not caught up yet.
-    let (target, name) = (log_move.dir(1).id(), log_move.at.clone());
+    let (target, partition) = (log_move.dir(1).id(), log_move.at.clone());
     let (_root, logs, loaded) = log_move.restart(Some(target));
     assert_eq!((loaded.logs, loaded.future_logs), (1, 1));
-    let ((future, _), current) = (logs.future_log(&name).unwrap(), logs.get(&name).unwrap());
+    let ((future, _), current) = (logs.future_log(&partition).unwrap(), logs.get(&partition).unwrap());
     assert_eq!((future.end_offset(), current.end_offset()), (copied, Offset(10)));
     assert!(current.is_cleaning_blocked());
     catch_up(&future, &current);
     assert_eq!(bytes(&future), bytes(&current));
-    logs.replace_current_with_future_log(&name).unwrap();
-    assert_eq!(range(&logs.get(&name).unwrap()).2, 10);
+    logs.replace_current_with_future_log(&partition).unwrap();
+    assert_eq!(range(&logs.get(&partition).unwrap()).2, 10);
 }
 
 #[test]
@@ -141,20 +145,20 @@ fn a_crash_between_the_renames_loses_nothing() {
         let deleted = log_move.root.path().join("0/t-0.6a1c3b6f45e84d1d8a5d7f4d7f3b2a10-delete");
         log_move.current.rename_dir(deleted).unwrap();
         assert_eq!(log_move.there(), [["t-0.*-delete"], ["t-0.*-future"]]);
-        let (target, name, id) = (log_move.dir(1).id(), log_move.at.clone(), log_move.id);
+        let (target, partition, id) = (log_move.dir(1).id(), log_move.at.clone(), log_move.id);
         let (root, logs, loaded) = log_move.restart(assigned.then_some(target));
         assert_eq!((loaded.logs, loaded.future_logs), (1, 0));
-        let log = logs.get_or_create(&name, id, Some(target), &LogConfig::default()).unwrap();
+        let log = logs.get_or_create(&partition, id, Some(target), &LogConfig::default()).unwrap();
         assert_eq!((log.end_offset(), bytes(&log)), (Offset(10), expected));
         assert_eq!(partitions(&root.path().join("1")), ["t-0"]);
     }
 }
 
 #[test]
-fn a_future_log_without_a_current_one_waits_while_a_directory_is_offline() {
+fn a_future_log_without_a_current_one_is_not_promoted_while_a_directory_is_offline() {
     let log_move = LogMove::begin();
     let _ = log_move.future.copy_from(&log_move.current, 1, now()).unwrap();
-    let (name, id, target) = (log_move.at.clone(), log_move.id, log_move.dir(1).id());
+    let (partition, id, target) = (log_move.at.clone(), log_move.id, log_move.dir(1).id());
     let LogMove { root, logs, current, future, .. } = log_move;
     drop((logs, current, future));
     // Take directory 0 offline by replacing it with a regular file.
@@ -163,7 +167,7 @@ fn a_future_log_without_a_current_one_waits_while_a_directory_is_offline() {
     let logs = LogManager::open(config(root.path(), 2), now()).unwrap();
     let loaded = logs.load(|_| LogConfig::default(), |_, _| false, |_| Some(target), now()).unwrap();
     assert_eq!((loaded.logs, loaded.future_logs), (0, 1));
-    let made = logs.get_or_create(&name, id, Some(target), &LogConfig::default());
+    let made = logs.get_or_create(&partition, id, Some(target), &LogConfig::default());
     assert!(matches!(made, Err(CreateError::Offline(_))), "no empty log should replace the offline one");
 }
 
@@ -175,10 +179,10 @@ fn if_a_partition_has_two_current_logs_the_one_in_the_assigned_directory_is_kept
     catch_up(&log_move.future, &log_move.current);
     log_move.future.rename_dir(log_move.root.path().join("1/t-0")).unwrap();
     append(&log_move.future);
-    let (target, name) = (log_move.dir(1).id(), log_move.at.clone());
+    let (target, partition) = (log_move.dir(1).id(), log_move.at.clone());
     let (root, logs, loaded) = log_move.restart(Some(target));
     assert_eq!((loaded.logs, loaded.future_logs), (1, 0));
-    assert_eq!(logs.get(&name).unwrap().end_offset(), Offset(11));
+    assert_eq!(logs.get(&partition).unwrap().end_offset(), Offset(11));
     assert_eq!(["0", "1"].map(|dir| partitions(&root.path().join(dir))), [["t-0.*-stray"], ["t-0"]]);
 }
 
@@ -213,9 +217,9 @@ fn a_failed_target_directory_does_not_affect_the_current_log() {
     logs.discard_future_log(at);
     assert_eq!(log_move.there(), [["t-0"], ["t-0.*-future"]], "a failed directory should be left untouched");
     assert!(!current.is_cleaning_blocked());
-    let other = at.topic.clone();
+    let same_topic = at.topic.clone();
     let refused = logs.create_future_log(
-        &TopicPartition { topic: other, ..at.clone() },
+        &TopicPartition { topic: same_topic, ..at.clone() },
         log_move.id,
         &log_move.dir(1),
         &LogConfig::default(),
@@ -240,10 +244,10 @@ fn a_new_log_is_created_in_its_preferred_directory() {
 fn a_moving_log_is_not_compacted_and_keeps_its_cleaner_checkpoint() {
     let root = tempfile::tempdir().unwrap();
     let logs = open(root.path(), 2);
-    let (name, id) = (at("c", 0), host::random::uuid());
+    let (partition, id) = (at("c", 0), host::random::uuid());
     let compacted = LogConfig { compact: true, delete: false, ..LogConfig::default() };
     let first = logs.dirs().next().unwrap().id();
-    let current = logs.get_or_create(&name, id, Some(first), &compacted).unwrap();
+    let current = logs.get_or_create(&partition, id, Some(first), &compacted).unwrap();
     let put = |key: &str| {
         let base_offset = current.end_offset();
         let mut batch =
@@ -263,17 +267,17 @@ fn a_moving_log_is_not_compacted_and_keeps_its_cleaner_checkpoint() {
     current.roll(now()).unwrap();
     let mut job = logs.clean_filthiest(settings, now()).unwrap();
     let target = logs.dirs().nth(1).unwrap().clone();
-    let future = logs.create_future_log(&name, id, &target, &compacted).unwrap();
+    let future = logs.create_future_log(&partition, id, &target, &compacted).unwrap();
     while logs.clean_step(&mut job).is_some() {}
     drop(job);
     assert_eq!(current.cleaner_checkpoint(), Some(Offset(9)), "the running compaction should have been aborted");
     assert!(logs.clean_filthiest(settings, now()).is_none());
     catch_up(&future, &current);
     assert_eq!(bytes(&future), bytes(&current), "the copy should be identical, including offset gaps");
-    let replaced = logs.replace_current_with_future_log(&name).unwrap();
+    let replaced = logs.replace_current_with_future_log(&partition).unwrap();
     logs.write_stale_checkpoints();
     let written = |dir: &str| checkpoints::read(&root.path().join(dir), checkpoints::CLEANED).unwrap();
-    assert_eq!((written("0").len(), written("1").get(&name).copied()), (0, Some(Offset(9))));
+    assert_eq!((written("0").len(), written("1").get(&partition).copied()), (0, Some(Offset(9))));
     assert!(!replaced.is_cleaning_blocked(), "compaction should be allowed again after the move");
 }
 

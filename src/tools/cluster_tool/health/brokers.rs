@@ -44,7 +44,7 @@ mod tests {
     use super::usage;
 
     #[test]
-    fn usage_is_unknown_without_sizes() {
+    fn usage_is_a_percentage_if_sizes_are_reported() {
         assert_eq!(usage(1_000, 40), Some(96));
         assert_eq!(usage(i64::MAX, i64::MAX), Some(0));
         assert_eq!(usage(-1, -1), None);

@@ -1,4 +1,4 @@
-//! A problem of a cluster.
+//! A problem found by `ottla cluster health`.
 
 use std::fmt;
 

@@ -5,7 +5,7 @@ use crate::configs::Configs;
 use crate::partition::state::PartitionState;
 use crate::protocol::joined;
 
-/// The configurations that the checks need.
+/// The topic configuration keys that the checks need.
 pub const CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
 
 /// The replication factor that internal topics should have, given enough brokers.
@@ -32,21 +32,21 @@ pub fn problems(partitions: &[PartitionState], configs: &Configs, brokers: usize
     add(&offline, "no leader", format!("start brokers {}", brokers_of(&offline, |it| it.replicas.clone())));
 
     let min_isr: usize = configs.get("min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
-    let lagging = |is_below: bool| {
+    let select_lagging = |is_below_min_isr: bool| {
         select(&|partition| {
             // Cap min.insync.replicas at the number of replicas, as brokers do.
             let required = min_isr.min(partition.replicas.len());
             partition.leader.is_some()
                 && !partition.lagging().is_empty()
-                && (partition.isr.len() < required) == is_below
+                && (partition.isr.len() < required) == is_below_min_isr
         })
     };
     let advice = |affected: &[&PartitionState]| {
         format!("start brokers {}, or check why they lag", brokers_of(affected, PartitionState::lagging))
     };
-    let below = lagging(true);
+    let below = select_lagging(true);
     add(&below, &format!("below min.insync.replicas={min_isr}, so acks=all is rejected"), advice(&below));
-    let under_replicated = lagging(false);
+    let under_replicated = select_lagging(false);
     add(&under_replicated, "under-replicated", advice(&under_replicated));
 
     if configs.get("unclean.leader.election.enable").is_some_and(|value| value == "true") {

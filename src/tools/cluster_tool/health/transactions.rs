@@ -21,7 +21,7 @@ pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reach
     };
     let hanging = found.into_iter().map(|producer| {
         let message = format!(
-            "the transaction of producer {} at offset {} hangs, so read_committed consumers wait",
+            "the transaction of producer {} at offset {} is hanging and blocks read_committed consumers",
             producer.producer_id,
             producer.start_offset.unwrap_or_default()
         );

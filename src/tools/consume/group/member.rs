@@ -68,7 +68,7 @@ impl Member {
     /// Commits the offsets of consumed records. Does nothing if the member has been fenced since it consumed them; the
     /// partitions' next owner then reads them again.
     ///
-    /// `term` is the member's fencing count ([`Assignment::term`]) at the time it consumed the records.
+    /// `term` is the number of times the member had been fenced ([`Assignment::term`]) when it consumed the records.
     ///
     /// # Errors
     /// The offsets cannot be committed.
@@ -169,9 +169,9 @@ impl Task {
         };
         self.failing_since = None;
         let interval = Duration::from_millis(response.heartbeat_interval_ms.max(1).unsigned_abs().into());
-        let is_complete = self.membership.accept(response);
+        let knows_all_topic_ids = self.membership.accept(response);
         self.publish();
-        if is_complete {
+        if knows_all_topic_ids {
             return Ok(interval);
         }
         self.find_topics().await?;
@@ -191,8 +191,8 @@ impl Task {
     ) -> Result<ConsumerGroupHeartbeatResponse, ToolError> {
         let group = self.membership.group();
         let code = |response: &ConsumerGroupHeartbeatResponse| response.error_code;
-        // Do not resend this request after a connection error (hence the zero timeout). A response may have been lost,
-        // so the caller must build a new heartbeat that carries all fields.
+        // `Duration::ZERO` turns off retries after a connection error. A response may have been lost, so the
+        // caller must build a new heartbeat that carries all fields.
         let response =
             self.cluster.call_coordinator_within(Duration::ZERO, CoordinatorType::Group, group, request, code).await;
         let checked = response.and_then(|response| {

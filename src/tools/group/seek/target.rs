@@ -47,8 +47,10 @@ pub struct Target {
 }
 
 impl Target {
-    /// Returns the new offsets, clamped to each partition's offset range. `selected` contains the partitions to reset.
-    /// If it is `None`, the partitions come from `--from-file` or `--from-group` if given, or else from `committed`.
+    /// Returns the new offsets, clamped to each partition's offset range (except with `--to-current`).
+    ///
+    /// `selected` contains the partitions to reset. If it is `None`, they come from `--from-file` or `--from-group`
+    /// if given, or else from `committed`.
     ///
     /// # Errors
     /// A partition has no leader, or the chosen option needs a committed offset and the partition has none.
@@ -92,7 +94,7 @@ impl Target {
 }
 
 /// Returns for each partition the offset of the first record at or after `timestamp`, or the end offset if there is no
-/// such record.
+/// such record. `timestamp` may also be `EARLIEST` or `LATEST`.
 async fn at_time(
     cluster: &mut Cluster,
     partitions: &BTreeSet<TopicPartition>,

@@ -1,4 +1,4 @@
-//! Selects the members that give and receive partitions when the subscribers of one topic are balanced
+//! Selects the members that give and receive partitions while balancing the subscribers of one topic
 //! (`MemberAssignmentBalancer`).
 //!
 //! Subscribers are sorted by load, which is their number of assigned partitions. The least loaded members form a range

@@ -24,7 +24,8 @@ const POSIX: [(&str, &[&str]); 14] = [
     ("xdigit", &["09", "AF", "af"]),
 ];
 
-/// Unicode general categories and scripts that contain ASCII characters, with their character ranges.
+/// Unicode general categories and scripts, with ranges that cover their ASCII characters. The others are listed in
+/// `ELSEWHERE`.
 const CATEGORIES: [(&str, &[&str]); 17] = [
     ("Any", &["\0\u{10ffff}"]),
     ("C", &["\0\x1f", "\x7f\x7f"]),
@@ -82,12 +83,12 @@ impl Parser<'_> {
                 continue;
             }
             if let Some(escaped) = self.rest.strip_prefix('\\') {
-                let from = std::mem::replace(&mut self.rest, escaped);
+                let at_backslash = std::mem::replace(&mut self.rest, escaped);
                 if let Some(set) = self.set()? {
                     ranges.extend_from_slice(set.ranges());
                     continue;
                 }
-                self.rest = from;
+                self.rest = at_backslash;
             }
             let low = self.class_char()?;
             let mut high = low;

@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn a_rejected_upgrade_leaves_the_classic_group_unchanged() {
     let mut scenario = one_classic("upgrade");
-    scenario.kit.rejects = true;
+    scenario.kit.rejects = true; // Only the next append is rejected.
     scenario.consumer_heartbeats(2, "c joins, and the log rejects the records", join("c", &["a"]));
     scenario.heartbeats(1, "a", 1);
     scenario.syncs(1, "a", 1, &[]);
@@ -25,7 +25,7 @@ fn a_rejected_upgrade_leaves_the_classic_group_unchanged() {
 }
 
 #[test]
-fn a_rejected_downgrade_leaves_the_last_consumer_in_the_group() {
+fn a_rejected_downgrade_keeps_the_last_consumer_in_the_group() {
     let mut scenario = one_of_each("downgrade");
     scenario.kit.rejects = true;
     scenario.consumer_heartbeats(1, "c leaves, and the log rejects the records", beat("c", -1, None));
@@ -68,11 +68,11 @@ fn a_rejected_replacement_of_an_empty_consumer_group_can_be_retried() {
     scenario.consumer_heartbeats(1, "", join("c", &["a"]));
     scenario.consumer_heartbeats(1, "", beat("c", -1, None));
     scenario.text.clear();
-    let new = || Request::JoinGroup(JoinGroup { member: String::new(), ..classic("a", None, &[]) });
+    let first_join = || Request::JoinGroup(JoinGroup { member: String::new(), ..classic("a", None, &[]) });
     scenario.kit.rejects = true;
-    scenario.send(2, "a joins, and the log rejects the records", new());
+    scenario.send(2, "a joins, and the log rejects the records", first_join());
     scenario.pass(0);
-    scenario.send(2, "a joins", new());
+    scenario.send(2, "a joins", first_join());
     scenario.pass(0);
     scenario.syncs(2, "a", 1, &[("a", &[0, 1, 2, 3])]);
     scenario.expect(expect![[r#"

@@ -30,6 +30,7 @@ pub(super) struct ExpectedLog {
     synced: (i64, i64),
     /// The highest log start offset that the log may have after a power cut.
     start: i64,
+    /// The most recently used producer epoch.
     sequence: i32,
     /// The log end offset at shutdown, if the last step was a clean shutdown.
     closed: Option<i64>,
@@ -59,10 +60,10 @@ impl ExpectedLog {
             settings.base_sequence = Sequence(0);
         }
         let mut builder = BatchBuilder::new(settings);
-        let room = if dice.below(8) == 0 { 1500 } else { 150 };
+        let padding = if dice.below(8) == 0 { 1500 } else { 150 };
         for offset in base..base + count {
             let key = if self.compacted { format!("k{}", dice.below(5)) } else { format!("{offset}") };
-            let value = format!("{:x} {offset} {}", self.mark, "x".repeat(dice.below(room / count as u64) as usize));
+            let value = format!("{:x} {offset} {}", self.mark, "x".repeat(dice.below(padding / count as u64) as usize));
             let timestamp = now.0 + offset - base;
             builder.append(Some(key.as_bytes()), Some(value.as_bytes()), &[], Timestamp(timestamp));
             self.records.push(Record { offset, key, value, epoch: self.epoch, timestamp, producer });
@@ -84,14 +85,14 @@ impl ExpectedLog {
 
     /// Truncates some batches, like a follower of a new leader.
     pub(super) fn truncate(&mut self, log: &Log, dice: &mut Dice, now: Timestamp) -> String {
-        let back = log.end_offset().plus(-(dice.below(25) as i64)).max(log.start_offset());
-        let found = log.read(back, 1, log.end_offset(), true).unwrap().read_all().unwrap();
+        let target = log.end_offset().plus(-(dice.below(25) as i64)).max(log.start_offset());
+        let found = log.read(target, 1, log.end_offset(), true).unwrap().read_all().unwrap();
         let base = Batches::new(&found).next().map_or(log.end_offset(), |batch| batch.unwrap().base_offset());
         // Truncate nothing if the chosen batch starts below the log start offset.
         let to = if base < log.start_offset() { log.end_offset() } else { base };
         self.former.push(self.records.clone());
-        // Also save the records that the log actually contains. A key can vanish entirely if compaction has removed its
-        // older records and an interrupted truncation removes the newest.
+        // Also save the records that the log actually contains, because `self.records` still includes those that
+        // compaction has removed. If an interrupted truncation removes a key's newest record, the key can vanish.
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
         self.synced.1 = self.synced.1.min(to.0);
@@ -105,6 +106,7 @@ impl ExpectedLog {
         format!("truncate to {to}")
     }
 
+    /// Expects an empty log that starts at `at`. Call it before `truncate_fully_and_start_at`.
     pub(super) fn restart(&mut self, log: &Log, at: Offset) {
         self.former.extend([std::mem::take(&mut self.records), records(log)]);
         (self.synced, self.start) = ((0, 0), self.start.max(at.0));
@@ -118,21 +120,21 @@ impl ExpectedLog {
 
     /// Checks that a missing log had no synced records.
     pub(super) fn check_missing(&self) {
-        let promised = self.synced.0.min(self.synced.1);
+        let synced_upto = self.synced.0.min(self.synced.1);
         assert!(
-            !self.records.iter().any(|record| record.offset < promised),
-            "the log is missing, although it was synced up to {promised}"
+            !self.records.iter().any(|record| record.offset < synced_upto),
+            "the log is missing, although it was synced up to {synced_upto}"
         );
     }
 
     pub(super) fn check(&self, log: &Log, is_clean: bool, names: Names) {
         let (start, end) = (log.start_offset().0, log.end_offset().0);
         let found = records(log);
-        let promised = self.synced.0.min(self.synced.1);
-        // Accept a higher log start offset only if the file system has no journal and no segment was synced. In that
-        // case the first of several segments can disappear.
-        let is_late = start > self.start && (names == Names::Journaled || promised > self.start);
-        assert!(!is_late, "the log starts at {start}, but should start at or below {}", self.start);
+        let synced_upto = self.synced.0.min(self.synced.1);
+        // Accept a log start offset above `self.start` only if the file system has no journal and no segment was
+        // synced. In that case the first of several segments can disappear.
+        let starts_too_high = start > self.start && (names == Names::Journaled || synced_upto > self.start);
+        assert!(!starts_too_high, "the log starts at {start}, but should start at or below {}", self.start);
         let expected = |history: &Vec<Record>| {
             let here = history.iter().filter(|record| (start..end).contains(&record.offset));
             here.cloned().collect::<Vec<_>>()
@@ -146,7 +148,7 @@ impl ExpectedLog {
                     let is_replaced = |record: &Record| {
                         found.iter().any(|newer| newer.key == record.key && newer.offset > record.offset)
                     };
-                    // Ignore records below the log start offset: compaction may have removed any of them.
+                    // Ignore records below `self.start`: compaction may have removed any of them.
                     let is_wanted = |record: &&Record| record.offset >= self.start;
                     found.iter().filter(is_wanted).all(|record| expected.contains(record))
                         && expected.iter().filter(is_wanted).all(|record| is_kept(record) || is_replaced(record))
@@ -162,8 +164,11 @@ impl ExpectedLog {
             short(&found),
             short(&expected(&self.records))
         );
-        let kept = self.records.iter().rfind(|record| (self.start..promised).contains(&record.offset));
-        assert!(kept.is_none_or(|kept| end > kept.offset), "the log ends at {end}, but was synced to {promised}");
+        let last_synced = self.records.iter().rfind(|record| (self.start..synced_upto).contains(&record.offset));
+        assert!(
+            last_synced.is_none_or(|last_synced| end > last_synced.offset),
+            "the log ends at {end}, but was synced to {synced_upto}"
+        );
         if is_clean && let Some(closed) = self.closed {
             assert!(end >= closed, "the log ends at {end} after a clean shutdown at {closed}");
         }
@@ -182,9 +187,9 @@ impl ExpectedLog {
         let producers = log.active_producers();
         assert!(producers.iter().all(|producer| producer.last_data_offset.0 < end), "{end}: {producers:?}");
         for id in 0..2 {
-            // Skip a producer whose records are all below the log start offset: its state may be gone.
-            let is_last = |record: &&Record| record.producer == id && record.offset >= self.start;
-            let Some(last) = found.iter().rfind(is_last) else { continue };
+            // Skip a producer whose records are all below `self.start`: its state may be gone.
+            let is_from_producer = |record: &&Record| record.producer == id && record.offset >= self.start;
+            let Some(last) = found.iter().rfind(is_from_producer) else { continue };
             let known = producers.iter().find(|producer| producer.producer_id == ProducerId(id));
             let known = known.map_or(-1, |producer| producer.last_data_offset.0);
             // Accept a higher offset in a compacted log, where the producer's last record may have been removed.
