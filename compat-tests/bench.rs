@@ -32,9 +32,9 @@ use sheet::Sheet;
 /// performance targets (aims) are met.
 ///
 /// `--quick` is short enough to run on every change. `--only load,start` selects workloads (rows) by name prefix.
-/// `--against ottla,floor` selects contenders. `--rounds N` defaults to 3, or 1 with `--quick`.
-/// `--json FILE` defaults to `target/bench.json`.
-/// `--wide N` is the number of partitions in the row `wide`, a multiple of 100 (default 1000; 600 with `--quick`).
+/// `--against ottla,floor` selects contenders. `--rounds N` defaults to 3, or 1 with `--quick`. `--json FILE` defaults
+/// to `target/bench.json`. `--wide N` sets the partition count of the `wide` workload, a multiple of 100 (default 1000;
+/// 600 with `--quick`).
 ///
 /// # Errors
 /// Invalid arguments, or a contender that fails.
@@ -60,7 +60,7 @@ pub fn bench(args: &[String]) -> Result<bool> {
         .filter(|row| wanted.is_empty() || wanted.iter().any(|prefix| row.name().starts_with(prefix)))
         .collect();
     if rows.is_empty() {
-        bail!("--only {wanted:?} matches no row; the rows are {:?}", Row::ALL.map(Row::name));
+        bail!("--only {wanted:?} matches no workload; the workloads are {:?}", Row::ALL.map(Row::name));
     }
     let contenders = match options.value("against") {
         Some(names) => names.split(',').map(Contender::read).collect::<Result<Vec<_>>>()?,

@@ -25,13 +25,13 @@ pub fn everything() -> Result<bool> {
     run.judge("compat", "compat", &[])?;
     run.judge("crash", "crash", &["--quick"])?;
     run.judge("crash in compactions", "crash", &["--compaction", "--quick"])?;
-    run.judge("crash in moves", "crash", &["--moves", "--quick"])?;
+    run.judge("crash during log directory moves", "crash", &["--moves", "--quick"])?;
     run.judge("crash of a cluster", "crash", &["--cluster", "--quick"])?;
     run.judge("crash of a cluster with transactions", "crash", &["--cluster", "--transactions", "--quick"])?;
-    run.judge("crash in power cuts", "crash", &["--power", "--quick"])?;
-    run.judge("crash of a cluster in power cuts", "crash", &["--cluster", "--power", "--quick"])?;
+    run.judge("power cuts of one broker", "crash", &["--power", "--quick"])?;
+    run.judge("power cuts in a cluster", "crash", &["--cluster", "--power", "--quick"])?;
     run.judge("hostile", "hostile", &["--quick"])?;
-    run.judge("hostile with costly requests", "hostile", &["--costly", "--quick"])?;
+    run.judge("costly requests", "hostile", &["--costly", "--quick"])?;
     run.step("fuzz", |_| fuzz::fuzz(&["--seconds".to_owned(), "30".to_owned()]))?;
     print!("{}", run.failures);
     println!("{}", run.total);

@@ -140,7 +140,7 @@ impl Node {
     /// Resumes a move that was in progress when the broker stopped.
     pub fn resume_move(&self, partition: &Arc<Partition>) {
         let (Some((log, dir)), Some(node)) = (self.logs.future_log(&partition.id), self.me()) else { return };
-        info!(partition = %partition.id, to = %dir.path().display(), from = %log.end_offset(), "resuming the replica's move to another log directory");
+        info!(partition = %partition.id, to = %dir.path().display(), offset = %log.end_offset(), "resuming the replica's move to another log directory");
         self.alter_log_dirs.begin(&node, partition, Arc::new(FutureReplica::new(log, dir)));
     }
 

@@ -39,8 +39,8 @@ thread_local! {
 }
 
 impl System {
-    /// Returns a system whose random numbers are determined by `seed`. Its wall clock shows `wall_clock` when it is
-    /// first read, and advances with the monotonic clock, so it stands still while tokio's time is paused.
+    /// Returns a system whose random numbers are determined by `seed`. The first read of its wall clock returns
+    /// `wall_clock`. From then on, that clock advances only when tokio's clock does.
     pub fn simulated(seed: u64, wall_clock: Timestamp) -> Self {
         Self(Arc::new(Parts { clocks: Clocks::simulated(wall_clock), random: Source::seeded(seed) }))
     }

@@ -12,7 +12,7 @@ use crate::FileSlice;
 const MAX_BYTES: usize = 100_000_000;
 /// The size in bytes above which a response counts as large. Only one large response is built at a time.
 const FREE_BYTES: usize = 1 << 20;
-/// The permit to grow beyond [`FREE_BYTES`].
+/// A response must hold this permit to grow beyond [`FREE_BYTES`].
 static LARGE: Semaphore = Semaphore::const_new(1);
 
 /// Elements beyond the size limit fail with POLICY_VIOLATION and this message.

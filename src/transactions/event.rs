@@ -38,7 +38,7 @@ pub enum Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
-/// A request to the coordinator of its transactional id.
+/// A request to the transaction coordinator.
 #[derive(Clone, Debug)]
 pub enum Request {
     /// InitProducerId with a transactional id.

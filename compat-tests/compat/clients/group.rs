@@ -194,7 +194,7 @@ fn reads_past(members: &[&Program], ends: &[i64]) -> Result<()> {
             return Ok(());
         }
         if since.left_of(LIMIT).is_none() {
-            bail!("after {LIMIT:?} partitions {seen:?} were read past {ends:?}; partitions per member: {counts:?}");
+            bail!("timed out: only partitions {seen:?} were read past {ends:?}; partitions per member: {counts:?}");
         }
         crate::pause::short();
     }

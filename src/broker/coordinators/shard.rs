@@ -18,7 +18,8 @@ pub struct EncodedRecord<'a> {
     pub batch: BatchSettings,
 }
 
-/// An effect of a state machine's decision. The runtime carries it out once the decision's records are committed.
+/// A reply or command that a state machine produces when it handles an event. The runtime carries it out once the
+/// decision's records are committed.
 pub enum ShardEffect<M: CoordinatorShard> {
     /// A reply to the request with this token.
     Reply(u64, M::Reply),
@@ -66,7 +67,7 @@ pub trait CoordinatorShard:
         services: Arc<Self::Services>,
     ) -> impl Future<Output = Option<Self::Event>> + Send + 'static;
 
-    /// Returns how the log must validate the producer of any transactional records that an event writes.
+    /// Returns the check that the log runs before it appends this event's transactional records.
     fn transaction_check(_: &Self::Event) -> TransactionCheck {
         TransactionCheck::EpochOnly
     }

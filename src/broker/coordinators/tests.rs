@@ -32,7 +32,7 @@ type Gate = Arc<Mutex<()>>;
 const REPLY_AT_TICK: i64 = -1;
 /// A request that waits for the gate and then reads the sum.
 const SLOW: i64 = -2;
-/// A request that reads the sum, and runs a command that adds ten.
+/// A request that reads the sum, and starts a command (background work) whose result adds ten.
 const COMMAND: i64 = -3;
 /// A request that adds one, and runs a command that adds ten.
 const ADD_AND_COMMAND: i64 = -4;

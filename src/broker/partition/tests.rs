@@ -87,7 +87,8 @@ type Trigger = fn(&Case);
 
 #[test]
 fn every_advance_of_the_high_watermark_wakes_parked_requests() {
-    // Several triggers first fence broker 2. The high watermark then advances as soon as the partition recomputes it.
+    // Several triggers first fence broker 2. A fenced broker cannot join the ISR, so the high watermark stops waiting
+    // for it when it is next computed.
     let triggers: [(&str, Trigger); 7] = [
         ("another producer appends", |case| {
             case.fence(true);

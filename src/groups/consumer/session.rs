@@ -110,8 +110,8 @@ impl Groups {
         config.unwrap_or(self.settings.consumer.session_timeout_ms)
     }
 
-    /// Starts the member timers that are not running yet. Called after the group is loaded, and after the log rejects
-    /// an append.
+    /// Starts the member timers that are not running yet. Called after the group is loaded, and after a rejected append
+    /// is rolled back, which may restore members.
     pub(crate) fn load_consumer_group(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup) {
         let session_deadline = now.plus_ms(self.session_timeout_ms(id).into());
         for member in group.members() {

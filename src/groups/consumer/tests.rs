@@ -254,7 +254,7 @@ fn a_static_member_can_return_to_a_full_group() {
 }
 
 #[test]
-fn a_repeated_topic_does_not_hide_a_changed_subscription() {
+fn a_subscription_change_is_detected_when_a_duplicate_keeps_the_topic_count_equal() {
     let mut kit = Kit::new();
     let epoch = kit.beat(join("m1", &["a", "b"])).unwrap().epoch;
     let topics = Some(vec!["a".into(), "a".into()]);
@@ -280,7 +280,7 @@ fn a_transactional_commit_with_a_future_epoch_fails_with_illegal_generation() {
 }
 
 #[test]
-fn a_long_regex_is_not_parsed_on_a_network_thread() {
+fn a_heartbeat_with_a_long_regex_is_too_heavy_for_a_network_thread() {
     let kit = Kit::new();
     let heartbeat = ConsumerGroupHeartbeat { regex: Some("{".repeat(32_000)), ..join("m1", &[]) };
     let request = Request::ConsumerGroupHeartbeat(Box::new(heartbeat));

@@ -148,15 +148,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_panic_is_fatal_only_in_an_essential_worker() {
         let tasks = Essential::default();
-        let _worker = Worker::essential(&tasks, "cleaner", |_| async { panic!("planted") });
-        assert_eq!(tasks.failed().await, "the task \"cleaner\" panicked: planted");
+        let _worker = Worker::essential(&tasks, "cleaner", |_| async { panic!("deliberate panic") });
+        assert_eq!(tasks.failed().await, "the task \"cleaner\" panicked: deliberate panic");
 
         let runs = Arc::new(AtomicU32::new(0));
         let counted = runs.clone();
         let worker = Worker::restarted("test", move |stop| {
             let run = counted.fetch_add(1, Relaxed);
             async move {
-                assert!(run > 0, "planted");
+                assert!(run > 0, "deliberate panic");
                 stop.wait().await;
             }
         });

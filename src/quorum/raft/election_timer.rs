@@ -10,8 +10,8 @@
 //! 3. *Pre-vote*: it continues if a majority grants the pre-vote, and otherwise backs off again.
 //! 4. *Candidate*: it becomes the leader if it wins the election, and otherwise backs off again.
 //!
-//! A voter that receives EndQuorumEpoch from the leader skips the backoff and the pre-vote. It becomes a candidate as
-//! soon as the leader lease expires.
+//! A voter that receives EndQuorumEpoch from the leader skips the backoff and the pre-vote. It waits only for the
+//! leader lease: the time after the leader's last message in which voters refuse to vote.
 
 use std::sync::Arc;
 
@@ -82,8 +82,9 @@ impl ElectionTimer {
             } else if let (Some(until), None) = (yields_until, stand_at) {
                 next = until.plus_ms(self.backoff_ms(leader));
             } else if let (false, None) = (timer_fired, stand_at) {
-                // `suspect()` woke this task before the timer fired. Back off before the pre-vote: the other voters
-                // notice a dead leader at the same moment, and votes of the previous election may still be in flight.
+                // `suspect()` woke this task before the timer fired. Back off before the pre-vote, because the other
+                // voters notice a dead leader at the same moment. If this voter has just started an election, also wait
+                // for its votes.
                 next = next.min(now.plus_ms(self.backoff_ms(leader)).max(votes_until));
             } else {
                 let starts_election = stand_at.is_some() || self.pre_vote(raft).await && !self.must_yield();

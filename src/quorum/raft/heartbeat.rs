@@ -19,7 +19,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
 use super::{Journal, Message, Peers, Raft, raft_id};
 
-/// No heartbeats are sent while the total in flight is at least this number times the number of voters.
+/// Sending pauses once `UNANSWERED * voters` heartbeats are in flight.
 const UNANSWERED: usize = 32;
 
 /// Sends heartbeats while this voter is the leader.
@@ -83,8 +83,8 @@ async fn send(
 ) {
     let (sent_at, last) = (clock::monotonic(), journal.last());
     match peers.request(target, &Message::Append(beat), peers.timeout_ms(target)).await {
-        // Another election has taken place. Make openraft send a heartbeat of its own, because it steps down only if it
-        // receives this response itself.
+        // Another election has taken place. These heartbeats bypass openraft, so make it send one of its own: it gets
+        // the same response and steps down.
         Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(_))) => {
             let _ = raft.trigger().heartbeat().await;
         }

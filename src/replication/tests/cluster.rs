@@ -131,7 +131,8 @@ pub struct Arrival {
     pub newest: bool,
     /// True to deliver a duplicate later.
     pub again: bool,
-    /// How many of the three processing steps to run immediately. The rest run before the next fetch or response.
+    /// The number of steps to run immediately, out of three: decide, change the log, update the fetcher. The rest run
+    /// before the next fetch or response.
     pub steps: usize,
 }
 

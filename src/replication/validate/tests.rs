@@ -157,7 +157,7 @@ fn timestamp_limits_do_not_apply_to_a_record_without_a_timestamp() {
 }
 
 #[test]
-fn log_append_time_from_a_client_is_rejected_unless_the_topic_has_create_time() {
+fn a_batch_flagged_log_append_time_is_rejected_only_by_a_log_append_time_topic() {
     let bytes = built(BatchSettings { append_time: Some(NOW), ..BatchSettings::default() }, Some(b"k"));
     let log_append_time = Rules { timestamp_type: TimestampType::LogAppendTime, ..Rules::default() };
     assert_eq!(code(&bytes, &log_append_time), ErrorCode::InvalidTimestamp);

@@ -34,8 +34,9 @@ pub struct OpenOptions {
     pub high_watermark: Offset,
     /// From `cleaner-offset-checkpoint`, if the log is listed there.
     pub cleaner_checkpoint: Option<Offset>,
-    /// The checkpoints of the log directory, and the log's key in them. The log lowers its checkpointed offsets before
-    /// it truncates. `None` for a log that is read in full at every startup.
+    /// The checkpoints of the log directory, and the log's key in them. A truncation must first lower the checkpointed
+    /// offsets, so that none lies past the log end after a crash. `None` for a log that is read in full at every
+    /// startup.
     pub checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
 }
 
@@ -81,8 +82,8 @@ impl Log {
         let may_have_gaps = options.is_compacted_without_checkpoint();
         let log = Self::assemble(options, partition_dir, topic_id, loaded, now);
         if may_have_gaps {
-            // Move the recovery point past the gaps before it is first checkpointed. Otherwise the next recovery would
-            // mistake them for lost records.
+            // Compaction may have left offset gaps. Flush now, so that the first checkpointed recovery point lies
+            // beyond them. Otherwise the next recovery would mistake them for lost records.
             log.flush_sealed()?;
         }
         Ok(log)
@@ -141,8 +142,8 @@ impl Log {
                 next_offset: loaded.end,
                 deleted_files: loaded.deleted_files,
                 last_flush: now,
-                // Mark the partition's entry in the log directory and the leader epoch file as unsynced, unless a clean
-                // shutdown has already synced them.
+                // Mark the leader epoch file and the partition's directory entry as unsynced, unless a clean shutdown
+                // has already synced them.
                 unsynced: Unsynced { name: !options.clean, files: true, epochs: !options.clean },
                 is_limited: false,
                 closed: false,

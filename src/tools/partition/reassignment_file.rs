@@ -14,7 +14,8 @@ use crate::error::ToolError;
 /// The replicas of partitions, in the format of `--reassignment-json-file`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ReassignmentFile {
-    // Input files may omit the version. The JSON schema has no default: it describes the output, which has a version.
+    // Input files may omit the version. The generated JSON schema still requires it, because the tool's output always
+    // includes it.
     #[serde(default = "default_version")]
     #[schemars(!default)]
     version: i32,
