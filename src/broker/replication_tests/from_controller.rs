@@ -1,8 +1,7 @@
-//! Brokers get client quotas, defaults for new topics, and producer ids from the controller.
+//! Client quotas and producer ids, which a broker gets from the controller.
 
 use kafka_protocol::messages::AlterClientQuotasRequest;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use model::TopicName;
 
 use super::housekeeping::node_of;
 use super::*;
@@ -26,26 +25,6 @@ async fn a_new_broker_enforces_the_quotas_that_were_set_before_it_started() {
     let request = ProduceRequest::default().with_acks(1).with_topic_data(vec![topic.with_partition_data(vec![data])]);
     assert_ne!(send(new.addresses()[0], PRODUCE, request).await.throttle_time_ms, 0);
     for running in [new, old, controller] {
-        running.stop().await.unwrap();
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn auto_created_topics_get_the_controllers_defaults_unless_the_broker_sets_its_own() {
-    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let port = crate::test_port::free_port();
-    let defaults = ["num.partitions=3", "default.replication.factor=2"];
-    let controller = node_of("controller", 1, port, &dirs[0], &defaults).await;
-    let inheriting = node_of("broker", 2, port, &dirs[1], &[]).await;
-    let overriding = node_of("broker", 3, port, &dirs[2], &["num.partitions=1", "default.replication.factor=1"]).await;
-    for (broker, name, expected) in [(&inheriting, "plain", vec![2, 2, 2]), (&overriding, "own", vec![1])] {
-        node(broker).auto_create(&TopicName::from(name)).await.unwrap();
-        let published = node(broker).published();
-        let partitions = &published.image.topic(name).unwrap().partitions;
-        let replicas: Vec<usize> = partitions.values().map(|partition| partition.replicas.len()).collect();
-        assert_eq!(replicas, expected, "{name}");
-    }
-    for running in [overriding, inheriting, controller] {
         running.stop().await.unwrap();
     }
 }

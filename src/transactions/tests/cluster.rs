@@ -353,7 +353,7 @@ impl World {
                 }
             }
             ErrorCode::None => {}
-            error => self.on_error(at, error),
+            error => self.on_error(index, error),
         }
     }
 
