@@ -18,7 +18,7 @@ async fn rejects_connections(port: u16) -> bool {
 async fn a_controller_only_node_applies_dynamic_connection_limits() {
     let dir = tempfile::tempdir().unwrap();
     let port = crate::test_port::free_port();
-    let controller = node_of("controller", 1, port, &dir, &[]).await;
+    let controller = node_of("controller", 1, port, &dir).await;
     // Wait until the controller has registered itself, which shows that it is active.
     quorum(&controller).watch().wait_for(|applied| !applied.image.controllers.is_empty()).await.unwrap();
     assert!(!rejects_connections(port).await);

@@ -10,15 +10,15 @@ use super::*;
 async fn a_new_broker_enforces_the_quotas_that_were_set_before_it_started() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let port = crate::test_port::free_port();
-    let controller = node_of("controller", 1, port, &dirs[0], &[]).await;
-    let old = node_of("broker", 2, port, &dirs[1], &[]).await;
+    let controller = node_of("controller", 1, port, &dirs[0]).await;
+    let old = node_of("broker", 2, port, &dirs[1]).await;
     let entity = EntityData::default().with_entity_type(StrBytes::from_static_str("client-id")).with_entity_name(None);
     let quota = OpData::default().with_key(StrBytes::from_static_str("producer_byte_rate")).with_value(10_000.0);
     let entry = EntryData::default().with_entity(vec![entity]).with_ops(vec![quota]);
     let response = send(old.addresses()[0], 1, AlterClientQuotasRequest::default().with_entries(vec![entry])).await;
     assert_eq!(response.entries[0].error_code, 0);
 
-    let new = node_of("broker", 3, port, &dirs[2], &[]).await;
+    let new = node_of("broker", 3, port, &dirs[2]).await;
     // Send more than the quota permits in its window. The bytes count even though the topic does not exist.
     let data = PartitionProduceData::default().with_records(Some(Bytes::from(vec![0u8; 115_000])));
     let topic = TopicProduceData::default().with_name(StrBytes::from_static_str(TOPIC).into());

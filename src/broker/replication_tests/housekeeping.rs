@@ -10,7 +10,7 @@ use super::*;
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
 /// Starts a node of a cluster whose only controller listens on the port `controller`.
-pub(super) async fn node_of(role: &str, id: i32, controller: u16, dir: &tempfile::TempDir, extra: &[&str]) -> Running {
+pub(super) async fn node_of(role: &str, id: i32, controller: u16, dir: &tempfile::TempDir) -> Running {
     let listener = match role {
         "broker" => "PLAINTEXT://127.0.0.1:0".to_owned(),
         _ => format!("CONTROLLER://127.0.0.1:{controller}"),
@@ -22,8 +22,7 @@ pub(super) async fn node_of(role: &str, id: i32, controller: u16, dir: &tempfile
          controller.quorum.request.timeout.ms=60000\ncontroller.quorum.fetch.timeout.ms=60000\n",
         dir.path().display(),
     );
-    let overrides: Vec<String> = extra.iter().map(|line| (*line).to_owned()).collect();
-    let config = NodeConfig::from_text(&text, &overrides).unwrap();
+    let config = NodeConfig::from_text(&text, &[]).unwrap();
     crate::format(&config, &ClusterId(CLUSTER.into()).0, Default::default()).unwrap();
     Running::start(config).await.unwrap()
 }
@@ -32,8 +31,8 @@ pub(super) async fn node_of(role: &str, id: i32, controller: u16, dir: &tempfile
 async fn checkpoints_are_written_while_the_controller_does_not_respond() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let port = crate::test_port::free_port();
-    let controller = node_of("controller", 1, port, &dirs[0], &[]).await;
-    let broker = node_of("broker", 2, port, &dirs[1], &[]).await;
+    let controller = node_of("controller", 1, port, &dirs[0]).await;
+    let broker = node_of("broker", 2, port, &dirs[1]).await;
     controller.stop().await.unwrap();
     // Replace the controller with a listener that lets the broker connect but never responds.
     let _silent = TcpListener::bind(("127.0.0.1", port)).unwrap();

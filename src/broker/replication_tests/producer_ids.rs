@@ -27,8 +27,8 @@ fn producers_get_a_retriable_error_while_the_controller_hangs() {
     let port = crate::test_port::free_port();
     let one_thread = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let (controller_runtime, broker_runtime) = (one_thread(), one_thread());
-    let controller = controller_runtime.block_on(node_of("controller", 1, port, &dirs[0], &[]));
-    let broker = broker_runtime.block_on(node_of("broker", 2, port, &dirs[1], &[]));
+    let controller = controller_runtime.block_on(node_of("controller", 1, port, &dirs[0]));
+    let broker = broker_runtime.block_on(node_of("broker", 2, port, &dirs[1]));
     // Block the controller's only worker thread until `resume` is dropped. Its connections stay open.
     let (resume, resume_rx) = std::sync::mpsc::channel::<()>();
     controller_runtime.block_on(async {
