@@ -35,7 +35,7 @@ fn each_finding_names_the_key_and_the_reason() {
         NoEffect num.partitions: a later line overrides it
         Invalid num.partitions: invalid value 0: Value must be at least 1
         Deprecated log.cleaner.enable: from Kafka 5.0 on, the log cleaner is always enabled
-        Unknown zookeeper.connect: removed in Apache Kafka 4.0, with ZooKeeper
+        Unknown zookeeper.connect: removed in Apache Kafka 4.0 along with ZooKeeper
         NoEffect num.io.threads: there are no thread pools to size
     "#]]
     .assert_eq(&findings(text));
