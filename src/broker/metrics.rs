@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 use quorum::{AppliedImage, Quorum, Status};
 use storage::manager::LogManager;
 use telemetry::clients::ClientTelemetry;
-use telemetry::{BrokerTopicMetrics, ChannelMetrics, Counter, Naming, Page, RequestMetrics, RequestTimes};
+use telemetry::{BrokerTopicMetrics, ChannelMetrics, Counter, Naming, Page, RequestMetrics};
 use tokio::sync::watch;
 use web::{PageFuture, StatusCode};
 use wire::Context;
@@ -53,7 +53,7 @@ pub struct BrokerMetrics {
     pub isr_shrinks: Counter,
     /// Number of ISR expansions.
     pub isr_expands: Counter,
-    requests: RequestMetrics,
+    pub requests: Arc<RequestMetrics>,
     /// The metrics that clients push.
     pub clients: ClientTelemetry,
     /// True if the metrics of this node are served. Otherwise request latencies are not measured.
@@ -65,14 +65,13 @@ impl BrokerMetrics {
     pub fn are_served(&self) -> bool {
         self.are_served.load(Relaxed)
     }
+}
 
-    /// Returns the histograms that record the latencies of this request; `None` if metrics are not served.
-    pub fn times_of(&self, context: &Context) -> Option<Arc<RequestTimes>> {
-        let slot = match context.key() {
-            ApiKey::Fetch if context.claims_follower_fetch() => requests::FETCH_FOLLOWER,
-            key => usize::try_from(key as i16).ok()?,
-        };
-        self.requests.of(slot).filter(|_| self.are_served())
+/// Returns the slot in [`RequestMetrics`] that records the latencies of this request.
+pub fn request_slot(context: &Context) -> Option<usize> {
+    match context.key() {
+        ApiKey::Fetch if context.claims_follower_fetch() => Some(requests::FETCH_FOLLOWER),
+        key => usize::try_from(key as i16).ok(),
     }
 }
 

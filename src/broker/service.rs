@@ -9,7 +9,7 @@ use net::{Frame, PeerInfo};
 use requests::Connection;
 use requests::CredentialStore;
 use requests::{DelegationTokens, JsonWebKeys};
-use telemetry::RequestTimes;
+use telemetry::RequestMetrics;
 
 use crate::apis::{APIS, dispatch};
 use crate::client_quotas::RequestTimer;
@@ -33,18 +33,22 @@ impl net::Service for Service {
         self.0.metrics.are_served()
     }
 
-    fn request_times(&self, connection: &Connection) -> Option<Arc<RequestTimes>> {
-        connection.request_times.clone()
+    fn request_metrics(&self) -> Option<Arc<RequestMetrics>> {
+        Some(self.0.metrics.requests.clone())
+    }
+
+    fn metrics_slot(&self, connection: &Connection) -> Option<usize> {
+        connection.metrics_slot
     }
 
     async fn request(&self, connection: &mut Connection, frame: Frame) -> net::RequestOutcome {
-        connection.request_times = None;
+        connection.metrics_slot = None;
         let Frame { mut bytes, permit } = frame;
         if let Some(outcome) = connection.authenticate(&bytes).await {
             return outcome;
         }
         let Some(context) = connection.decode_header(APIS, &mut bytes) else { return net::RequestOutcome::Close };
-        connection.request_times = self.0.metrics.times_of(&context);
+        connection.metrics_slot = crate::metrics::request_slot(&context);
         let mut timer = RequestTimer::start(&self.0.quotas, &context);
         let mut dispatched = pin!(dispatch(&self.0, context, bytes));
         let outcome = poll_fn(|cx| RequestTimer::poll(&mut timer, || dispatched.as_mut().poll(cx))).await;

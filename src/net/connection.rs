@@ -60,6 +60,7 @@ pub(crate) fn start<S: Service>(
     service: Arc<S>,
 ) {
     let connection = service.connected(peer);
+    let metrics = service.request_metrics();
     host::task::spawn(Reader::new(read, Arc::clone(&shared), service, connection).run());
-    host::task::spawn(Writer::new(write, shared).run());
+    host::task::spawn(Writer::new(write, shared, metrics).run());
 }

@@ -272,8 +272,8 @@ impl<S: Service> Reader<S> {
         let started = arrived.map(|_| monotonic());
         let outcome = self.service.request(&mut self.connection, frame).await;
         let timer = arrived.zip(started).and_then(|(arrived, started)| {
-            let times = self.service.request_times(&self.connection)?;
-            Some(Timer::after_handling(times, arrived, started))
+            let slot = self.service.metrics_slot(&self.connection)?;
+            Some(Timer::after_handling(slot, arrived, started))
         });
         match outcome {
             RequestOutcome::Ready(Response::Close) | RequestOutcome::Close => {

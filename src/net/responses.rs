@@ -89,7 +89,7 @@ pub(crate) struct Batch {
     response_bytes: u64,
     /// True if the connection is closed once the batch is sent.
     pub(crate) closes: bool,
-    timers: Vec<Timer>,
+    pub(crate) timers: Vec<Timer>,
 }
 
 /// The writer's next step.
@@ -158,9 +158,6 @@ impl ResponseQueue {
             // Mute now, or the reader would keep reading requests until the writer takes this response.
             self.state.lock().mute(*throttle_time);
         }
-        if let Some(timer) = &timer {
-            timer.is_ready();
-        }
         self.push_entry(Pending::Ready(response, timer), request_bytes, bytes);
     }
 
@@ -174,7 +171,7 @@ impl ResponseQueue {
         let task = host::task::spawn(async move {
             let response = response.await;
             if let Some(timer) = &mut timer {
-                timer.becomes_ready();
+                timer.on_response_ready();
             }
             (response, timer)
         });
@@ -229,8 +226,6 @@ impl ResponseQueue {
             batch.timers.extend(timer);
         }
         if batch.requests > 0 {
-            drop(guard);
-            batch.dequeued();
             return Poll::Ready(Next::Write);
         }
         if state.phase == Phase::Draining && state.in_flight == 0 {
@@ -256,7 +251,6 @@ impl ResponseQueue {
     /// Records that the batch has been sent, and clears it.
     pub(crate) fn sent(&self, batch: &mut Batch) {
         self.total_bytes.fetch_sub(batch.response_bytes, Relaxed);
-        batch.stop_timers();
         let mut state = self.state.lock();
         state.in_flight -= batch.requests;
         state.request_bytes -= batch.request_bytes;
@@ -267,7 +261,10 @@ impl ResponseQueue {
         let mut chunks = std::mem::take(&mut batch.chunks);
         chunks.clear();
         chunks.shrink_to(16);
-        *batch = Batch { chunks, ..Batch::default() };
+        let mut timers = std::mem::take(&mut batch.timers);
+        timers.clear();
+        timers.shrink_to(16);
+        *batch = Batch { chunks, timers, ..Batch::default() };
     }
 
     /// Moves to a later phase and wakes both tasks.
@@ -320,22 +317,6 @@ impl State {
 }
 
 impl Batch {
-    /// Records that the writer has taken the responses.
-    fn dequeued(&mut self) {
-        if !self.timers.is_empty() {
-            let now = monotonic();
-            self.timers.iter_mut().for_each(|timer| timer.dequeued(now));
-        }
-    }
-
-    /// Records that the responses were sent.
-    fn stop_timers(&mut self) {
-        if !self.timers.is_empty() {
-            let now = monotonic();
-            self.timers.drain(..).for_each(|timer| timer.sent(now));
-        }
-    }
-
     fn add(&mut self, response: Response, request_bytes: u64) {
         self.requests += 1;
         self.request_bytes += request_bytes;

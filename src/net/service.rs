@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use telemetry::RequestTimes;
+use telemetry::RequestMetrics;
 
 use crate::Frame;
 
@@ -24,13 +24,18 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
-    /// Returns true if request latencies are measured; see [`Service::request_times`].
+    /// Returns true if request latencies are measured; see [`Service::request_metrics`].
     fn measures_requests(&self) -> bool {
         false
     }
 
-    /// Returns the latency histograms in which to record the last request; `None` if latencies are not measured.
-    fn request_times(&self, _connection: &Self::Connection) -> Option<Arc<RequestTimes>> {
+    /// Returns the histograms in which request latencies are recorded. Called once for each connection.
+    fn request_metrics(&self) -> Option<Arc<RequestMetrics>> {
+        None
+    }
+
+    /// Returns the slot in [`RequestMetrics`] for the API of the connection's last request; `None` to not record it.
+    fn metrics_slot(&self, _connection: &Self::Connection) -> Option<usize> {
         None
     }
 

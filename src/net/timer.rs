@@ -1,51 +1,41 @@
 //! Measures the time that a request spends in each stage (`RequestChannel.Request.updateRequestMetrics`).
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use host::clock::{Instant, monotonic};
 use telemetry::RequestTimes;
 
-/// Times one request. Each stage is recorded when it ends.
+/// The timestamps of one request.
 #[derive(Debug)]
 pub(crate) struct Timer {
-    times: Arc<RequestTimes>,
+    /// The slot of the request's API in the request metrics.
+    slot: usize,
     arrived: Instant,
-    /// The end of the previous stage.
-    last: Instant,
+    started: Instant,
+    handled: Instant,
+    response_ready: Instant,
 }
 
 impl Timer {
     /// Starts a timer after [`crate::Service::request`] has returned. The request arrived at `arrived`, and was
     /// passed to the service at `started`.
-    pub(crate) fn after_handling(times: Arc<RequestTimes>, arrived: Instant, started: Instant) -> Self {
-        let last = monotonic();
-        times.request_queue.record(started.duration_since(arrived));
-        times.local.record(last.duration_since(started));
-        Self { times, arrived, last }
-    }
-
-    /// Records that the response was ready immediately: its remote time is zero.
-    pub(crate) fn is_ready(&self) {
-        self.times.remote.record(Duration::ZERO);
+    pub(crate) fn after_handling(slot: usize, arrived: Instant, started: Instant) -> Self {
+        let handled = monotonic();
+        Self { slot, arrived, started, handled, response_ready: handled }
     }
 
     /// Records that a delayed response has become ready, which ends its remote time.
-    pub(crate) fn becomes_ready(&mut self) {
-        let now = monotonic();
-        self.times.remote.record(now.duration_since(self.last));
-        self.last = now;
+    pub(crate) fn on_response_ready(&mut self) {
+        self.response_ready = monotonic();
     }
 
-    /// Records that the connection's writer took the response from the response queue.
-    pub(crate) fn dequeued(&mut self, now: Instant) {
-        self.times.response_queue.record(now.duration_since(self.last));
-        self.last = now;
-    }
-
-    /// Records that the response was sent.
-    pub(crate) fn sent(self, now: Instant) {
-        self.times.response_send.record(now.duration_since(self.last));
-        self.times.total.record(now.duration_since(self.arrived));
+    /// Returns the request's latencies. Its response left the response queue at `dequeued`, and was written at `sent`.
+    pub(crate) fn finish(self, dequeued: Instant, sent: Instant) -> RequestTimes {
+        RequestTimes {
+            slot: self.slot,
+            request_queue: self.started.duration_since(self.arrived),
+            local: self.handled.duration_since(self.started),
+            remote: self.response_ready.duration_since(self.handled),
+            response_queue: dequeued.duration_since(self.response_ready),
+            response_send: sent.duration_since(dequeued),
+        }
     }
 }

@@ -7,8 +7,10 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::{Buf, Bytes};
+use host::clock::monotonic;
 use host::fs::File;
 use host::net::Shutdown;
+use telemetry::RequestMetrics;
 
 use crate::Chunk;
 use crate::connection::Shared;
@@ -25,11 +27,12 @@ const READ_AHEAD: u64 = 512 << 10;
 pub(crate) struct Writer {
     write: WriteHalf,
     shared: Arc<Shared>,
+    metrics: Option<Arc<RequestMetrics>>,
 }
 
 impl Writer {
-    pub(crate) fn new(write: WriteHalf, shared: Arc<Shared>) -> Self {
-        Self { write, shared }
+    pub(crate) fn new(write: WriteHalf, shared: Arc<Shared>, metrics: Option<Arc<RequestMetrics>>) -> Self {
+        Self { write, shared, metrics }
     }
 
     /// Writes until the connection ends, then makes sure that the reader ends too.
@@ -40,8 +43,15 @@ impl Writer {
                 Next::End => return,
                 Next::StopReading => self.write.shutdown(Shutdown::Read),
                 Next::Write => {
+                    let dequeued = (!batch.timers.is_empty()).then(monotonic);
                     // Box the write's future, so that it takes no memory while the connection is idle.
-                    match Box::pin(self.write_unless_closed(&mut batch)).await {
+                    let written = Box::pin(self.write_unless_closed(&mut batch)).await;
+                    if let (Some(metrics), Some(dequeued)) = (&self.metrics, dequeued) {
+                        let sent = monotonic();
+                        let requests = batch.timers.drain(..).map(|timer| timer.finish(dequeued, sent));
+                        metrics.record(self.shared.slot.number, requests);
+                    }
+                    match written {
                         Ok(()) if !batch.closes => self.shared.responses.sent(&mut batch),
                         Ok(()) => return,
                         Err(error) => {

@@ -14,6 +14,7 @@ use machine::Shard;
 use metadata::{MetadataVersion, Record};
 use model::{LeaderEpoch, Offset, Timestamp};
 use openraft::raft::ClientWriteResult;
+use parking_lot::Mutex;
 use telemetry::Histogram;
 use tokio::sync::oneshot;
 
@@ -46,7 +47,7 @@ pub(crate) struct ActiveController {
     next_token: u64,
     /// The uncommitted proposals, each with its end offset and the time at which it was made.
     in_flight: VecDeque<(Offset, Instant, PendingWrite)>,
-    commit_times: Arc<Histogram>,
+    commit_times: Arc<Mutex<Histogram>>,
 }
 
 impl ActiveController {
@@ -57,7 +58,7 @@ impl ActiveController {
         controller: Controller,
         image: metadata::Image,
         end: Offset,
-        commit_times: Arc<Histogram>,
+        commit_times: Arc<Mutex<Histogram>>,
     ) -> Self {
         let shard = Shard::resume(controller, image, end);
         Self { epoch, shard, pending: BTreeMap::new(), next_token: 0, in_flight: VecDeque::new(), commit_times }
@@ -127,7 +128,7 @@ impl ActiveController {
         let Some((end, proposed_at, write)) = self.in_flight.front_mut() else { return std::future::pending().await };
         let result: Option<ClientWriteResult<Types>> = write.await.ok();
         let end = *end;
-        self.commit_times.record(monotonic().duration_since(*proposed_at));
+        self.commit_times.lock().record(monotonic().duration_since(*proposed_at));
         self.in_flight.pop_front();
         match result {
             Some(Ok(response)) if response.data == ApplyResult::Appended(end) => {

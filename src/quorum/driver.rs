@@ -43,7 +43,7 @@ pub(crate) struct Driver {
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) voters: VoterSet,
     pub(crate) status: Arc<watch::Sender<Status>>,
-    pub(crate) commit_times: Arc<Histogram>,
+    pub(crate) commit_times: Arc<Mutex<Histogram>>,
     /// Creates a new controller each time this node becomes active.
     pub(crate) controller: Box<dyn FnMut() -> Controller + Send>,
     /// True while this node is the leader of the current term.

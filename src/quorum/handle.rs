@@ -37,7 +37,7 @@ pub struct Quorum {
     node: NodeId,
     submissions: mpsc::Sender<Submission>,
     status: watch::Receiver<Status>,
-    commit_times: Arc<Histogram>,
+    commit_times: Arc<Mutex<Histogram>>,
     pub(crate) parts: Arc<Parts>,
     /// Closed when the voter's task ends.
     over: watch::Receiver<()>,
@@ -185,7 +185,7 @@ impl Quorum {
         let parts = Parts { shared: shared.clone(), running: RwLock::new(running.clone()) };
         let parts = Arc::new(parts);
         let (submissions, queue) = mpsc::channel(QUEUE);
-        let commit_times = Arc::new(Histogram::default());
+        let commit_times = Arc::new(Mutex::new(Histogram::default()));
         let (stop, stopped) = oneshot::channel();
         let driver = Driver {
             config: shared.config.clone(),
@@ -282,7 +282,7 @@ impl Quorum {
     }
 
     /// Returns the histogram of commit latencies while this node was the active controller.
-    pub fn commit_times(&self) -> &Arc<Histogram> {
+    pub fn commit_times(&self) -> &Arc<Mutex<Histogram>> {
         &self.commit_times
     }
 

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use config::NodeConfig;
 use model::SecurityProtocol;
 use net::{PeerInfo, RequestOutcome, Response};
-use telemetry::RequestTimes;
 use tracing::{debug, error, info};
 use wire::{Api, Chunk, Context, Header, InvalidRequest, Session};
 
@@ -21,8 +20,8 @@ pub struct Connection {
     session: Arc<Session>,
     /// Address and listener of the client.
     pub peer: PeerInfo,
-    /// The latency histograms for the most recent request; `None` if that request is not measured.
-    pub request_times: Option<Arc<RequestTimes>>,
+    /// The slot of the most recent request in the latency metrics; `None` if that request is not measured.
+    pub metrics_slot: Option<usize>,
     /// The state of the client's SASL authentication; `None` on listeners without SASL.
     authenticator: Option<Box<Authenticator>>,
     /// True if the client's certificate cannot be mapped to a principal.
@@ -52,7 +51,7 @@ impl Connection {
         }
         let sasl = protocol.has_sasl().then(|| logins.sasl(config, &peer.listener));
         let authenticator = sasl.map(|sasl| Box::new(Authenticator::new(sasl, credential_store())));
-        Self { session: Arc::new(session), peer, request_times: None, authenticator, is_rejected }
+        Self { session: Arc::new(session), peer, metrics_slot: None, authenticator, is_rejected }
     }
 
     /// Handles authentication requests, and rejects requests that are not allowed before authentication. Returns `None`

@@ -1,9 +1,6 @@
 //! A distribution of durations (Kafka's `Histogram`).
 
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
-
-use crate::Counter;
 
 /// The reported quantiles, each with the label that metrics exporters for Apache Kafka give it.
 pub const QUANTILES: [(&str, f64); 6] =
@@ -15,16 +12,14 @@ const BUCKETS_PER_POWER: u32 = 16;
 const MAX_POWER: u32 = 27;
 const BUCKETS: usize = ((MAX_POWER - 3) * BUCKETS_PER_POWER + 1) as usize;
 
-/// A histogram that many threads record into. Count and sum are cumulative. The quantiles cover the current and the
-/// previous window; [`Histogram::forget`] starts a new window.
+/// A histogram of durations. Count and sum are cumulative. The quantiles cover the current and the previous window;
+/// see [`Histogram::start_window`].
 #[derive(Debug)]
 pub struct Histogram {
-    count: Counter,
-    sum_us: Counter,
-    /// The buckets of the current and the previous window.
-    recent: [Box<[AtomicU32; BUCKETS]>; 2],
-    /// The index of the current window in `recent`: false for 0, true for 1.
-    current: AtomicBool,
+    count: u64,
+    sum_us: u64,
+    current: Box<[u32; BUCKETS]>,
+    previous: Box<[u32; BUCKETS]>,
 }
 
 /// A snapshot of a histogram, in milliseconds.
@@ -40,30 +35,24 @@ pub struct Summary {
 
 impl Default for Histogram {
     fn default() -> Self {
-        let buckets = || Box::new([const { AtomicU32::new(0) }; BUCKETS]);
-        Self {
-            count: Counter::default(),
-            sum_us: Counter::default(),
-            recent: [buckets(), buckets()],
-            current: AtomicBool::new(false),
-        }
+        Self { count: 0, sum_us: 0, current: Box::new([0; BUCKETS]), previous: Box::new([0; BUCKETS]) }
     }
 }
 
 impl Histogram {
     /// Records a duration.
-    pub fn record(&self, duration: Duration) {
+    pub fn record(&mut self, duration: Duration) {
         let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
-        self.count.increment();
-        self.sum_us.add(us);
-        self.recent[usize::from(self.current.load(Relaxed))][bucket(us)].fetch_add(1, Relaxed);
+        self.count += 1;
+        self.sum_us = self.sum_us.wrapping_add(us);
+        let count = &mut self.current[bucket(us)];
+        *count = count.saturating_add(1);
     }
 
     /// Returns the count, the sum and the quantiles.
     pub fn summary(&self) -> Summary {
-        let counts: Vec<u64> = (0..BUCKETS)
-            .map(|at| self.recent.iter().map(|buckets| u64::from(buckets[at].load(Relaxed))).sum())
-            .collect();
+        let counts: Vec<u64> =
+            (0..BUCKETS).map(|at| u64::from(self.current[at]) + u64::from(self.previous[at])).collect();
         let total: u64 = counts.iter().sum();
         let quantile = |quantile: f64| {
             // Compute the rank of the quantile, counting from 1, and find the bucket that holds that rank.
@@ -76,17 +65,16 @@ impl Histogram {
             at.map_or(0.0, |at| upper_bound_us(at) as f64 / 1_000.0)
         };
         Summary {
-            count: self.count.get(),
-            sum_ms: self.sum_us.get() as f64 / 1_000.0,
+            count: self.count,
+            sum_ms: self.sum_us as f64 / 1_000.0,
             quantiles_ms: QUANTILES.map(|(_, it)| if total == 0 { 0.0 } else { quantile(it) }),
         }
     }
 
     /// Starts a new window, and drops the oldest one from the quantiles.
-    pub fn forget(&self) {
-        let next = !self.current.load(Relaxed);
-        self.recent[usize::from(next)].iter().for_each(|bucket| bucket.store(0, Relaxed));
-        self.current.store(next, Relaxed);
+    pub fn start_window(&mut self) {
+        std::mem::swap(&mut self.current, &mut self.previous);
+        self.current.fill(0);
     }
 }
 
@@ -135,7 +123,7 @@ mod tests {
 
     #[test]
     fn quantiles_are_those_of_recent_durations() {
-        let histogram = Histogram::default();
+        let mut histogram = Histogram::default();
         assert_eq!(histogram.summary(), Summary::default());
         for ms in 1..=100 {
             histogram.record(Duration::from_millis(ms));
@@ -144,10 +132,10 @@ mod tests {
         assert_eq!((summary.count, summary.sum_ms), (100, 5_050.0));
         let [median, .., p99, p999] = summary.quantiles_ms;
         assert!((50.0..54.0).contains(&median) && (99.0..106.0).contains(&p99) && p999 >= 100.0, "{summary:?}");
-        histogram.forget();
+        histogram.start_window();
         histogram.record(Duration::from_millis(1));
         assert!(histogram.summary().quantiles_ms[0] > 40.0, "the previous window should still count");
-        histogram.forget();
+        histogram.start_window();
         let summary = histogram.summary();
         assert!(summary.quantiles_ms[5] < 1.1, "{summary:?}");
         assert_eq!(summary.count, 101);

@@ -1,8 +1,8 @@
 //! The metrics of a node. This crate does no I/O and reads no clock.
 //!
 //! - [`metrics`] declares every metric once, under the name of its MBean in Apache Kafka.
-//! - Request handlers update [`RequestTimes`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost
-//!   of a few atomic additions. Everything else is read from the node's state at scrape time.
+//! - Requests update [`RequestMetrics`], [`TopicMetrics`], [`ChannelMetrics`] or a [`Counter`], at the cost of a few
+//!   atomic operations. Everything else is read from the node's state at scrape time.
 //! - [`clients`] stores the metrics that clients push.
 //! - [`Page`] writes the collected values in the text format of Prometheus.
 

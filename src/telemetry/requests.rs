@@ -1,39 +1,61 @@
 //! Request latencies by API (`RequestMetrics`).
+//!
+//! Updating six shared histograms for each request would make the cores compete for their cache lines. So latencies are
+//! first appended to one of several buffers. A buffer is added to the histograms when it is full, and at each scrape.
 
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::{Histogram, Summary};
 
-/// The request latency of one API, broken down into consecutive stages.
-#[derive(Debug, Default)]
+const BUFFERS: usize = 32;
+const SAMPLES_PER_BUFFER: usize = 64;
+
+/// The latency of one request, broken down into consecutive stages.
+#[derive(Clone, Copy, Debug, Default)]
 pub struct RequestTimes {
+    /// Identifies the request's API, usually by its key. Must be below [`RequestMetrics::SLOTS`].
+    pub slot: usize,
     /// Time from receiving the whole request until handling starts, spent waiting for memory or earlier requests.
-    pub request_queue: Histogram,
+    pub request_queue: Duration,
     /// Time spent in the handler.
-    pub local: Histogram,
+    pub local: Duration,
     /// Time until a delayed response is ready, spent waiting for other brokers or for records.
-    pub remote: Histogram,
+    pub remote: Duration,
     /// Time that the response waits for earlier responses to be sent.
-    pub response_queue: Histogram,
+    pub response_queue: Duration,
     /// Time spent writing the response to the socket.
-    pub response_send: Histogram,
-    /// The total over all stages.
-    pub total: Histogram,
+    pub response_send: Duration,
 }
 
-/// The latencies of all APIs, indexed by a slot number that the caller chooses, usually the API key.
+/// The latency histograms of all APIs.
+#[derive(Debug, Default)]
+pub struct RequestMetrics {
+    buffers: [Buffer; BUFFERS],
+    /// For each slot, one histogram per stage and one for the total.
+    histograms: Mutex<BTreeMap<usize, [Histogram; 6]>>,
+}
+
+/// Samples that are not in the histograms yet. Aligned so that no two buffers share a cache line.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+struct Buffer(Mutex<Vec<Sample>>);
+
+/// A compact form of [`RequestTimes`]: the stages and their total, in microseconds.
 #[derive(Debug)]
-pub struct RequestMetrics([OnceLock<Arc<RequestTimes>>; Self::SLOTS]);
-
-impl RequestTimes {
-    fn histograms(&self) -> [&Histogram; 6] {
-        [&self.request_queue, &self.local, &self.remote, &self.response_queue, &self.response_send, &self.total]
-    }
+struct Sample {
+    slot: usize,
+    micros: [u32; 6],
 }
 
-impl Default for RequestMetrics {
-    fn default() -> Self {
-        Self([const { OnceLock::new() }; Self::SLOTS])
+impl From<RequestTimes> for Sample {
+    fn from(times: RequestTimes) -> Self {
+        let RequestTimes { slot, request_queue, local, remote, response_queue, response_send } = times;
+        let total = request_queue + local + remote + response_queue + response_send;
+        let durations = [request_queue, local, remote, response_queue, response_send, total];
+        Self { slot, micros: durations.map(|duration| u32::try_from(duration.as_micros()).unwrap_or(u32::MAX)) }
     }
 }
 
@@ -41,22 +63,63 @@ impl RequestMetrics {
     /// The number of slots.
     pub const SLOTS: usize = 128;
 
-    /// Returns the latencies of a slot; `None` if there is no such slot. The histograms are allocated on first use.
-    pub fn of(&self, slot: usize) -> Option<Arc<RequestTimes>> {
-        Some(self.0.get(slot)?.get_or_init(Arc::default).clone())
+    /// Records the latencies of completed requests. `connection`, the number of their connection, selects the buffer.
+    pub fn record(&self, connection: u64, requests: impl IntoIterator<Item = RequestTimes>) {
+        let mut samples = self.buffers[connection as usize % BUFFERS].0.lock();
+        for times in requests.into_iter().filter(|times| times.slot < Self::SLOTS) {
+            samples.push(times.into());
+            if samples.len() == SAMPLES_PER_BUFFER {
+                self.flush(&mut samples);
+            }
+        }
     }
 
-    /// Returns the summaries of each used slot, in the field order of [`RequestTimes`]. If `new_window` is true, also
-    /// starts a new quantile window: see [`Histogram::forget`].
+    /// Returns the summaries of each used slot: the stages in the order of [`RequestTimes`], then the total. If
+    /// `new_window` is true, also starts a new quantile window: see [`Histogram::start_window`].
     pub fn collect(&self, new_window: bool) -> Vec<(usize, [Summary; 6])> {
-        let used = self.0.iter().enumerate().filter_map(|(slot, times)| Some((slot, times.get()?)));
-        let summary = |histogram: &Histogram| {
+        self.buffers.iter().for_each(|buffer| self.flush(&mut buffer.0.lock()));
+        let summarize = |histogram: &mut Histogram| {
             let summary = histogram.summary();
             if new_window {
-                histogram.forget();
+                histogram.start_window();
             }
             summary
         };
-        used.map(|(slot, times)| (slot, times.histograms().map(summary))).collect()
+        // Lock once per slot, so that a request never waits for more than one slot's summaries.
+        (0..Self::SLOTS)
+            .filter_map(|slot| Some((slot, self.histograms.lock().get_mut(&slot)?.each_mut().map(summarize))))
+            .collect()
+    }
+
+    /// Moves buffered samples to the histograms.
+    fn flush(&self, samples: &mut Vec<Sample>) {
+        let mut histograms = self.histograms.lock();
+        for sample in samples.drain(..) {
+            for (histogram, micros) in histograms.entry(sample.slot).or_default().iter_mut().zip(sample.micros) {
+                histogram.record(Duration::from_micros(micros.into()));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scrape_counts_every_request_once_even_if_it_is_still_buffered() {
+        let metrics = RequestMetrics::default();
+        let (local, remote) = (Duration::from_millis(1), Duration::from_millis(2));
+        let times = RequestTimes { slot: 3, local, remote, ..RequestTimes::default() };
+        for connection in 0..50 {
+            metrics.record(connection, [times; 100]);
+        }
+        metrics.record(0, [RequestTimes { slot: RequestMetrics::SLOTS, ..times }]);
+        assert!(metrics.buffers.iter().all(|buffer| buffer.0.lock().len() < SAMPLES_PER_BUFFER));
+        for _ in 0..2 {
+            let [(3, summaries)] = metrics.collect(true)[..] else { panic!("the used slots are not just slot 3") };
+            assert_eq!(summaries.map(|summary| summary.count), [5_000; 6]);
+            assert_eq!(summaries.map(|summary| summary.sum_ms), [0.0, 5_000.0, 10_000.0, 0.0, 0.0, 15_000.0]);
+        }
     }
 }

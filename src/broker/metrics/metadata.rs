@@ -85,7 +85,7 @@ pub fn write_quorum(
     page.value(&metrics::RAFT_APPEND_RECORDS_RATE, appended);
     page.value(&metrics::RAFT_FETCH_RECORDS_RATE, fetched);
     if let Some(quorum) = quorum {
-        let times = quorum.commit_times().summary();
+        let times = quorum.commit_times().lock().summary();
         let (commit_rate, commit_ms_rate) =
             (rates.commits.update(times.count as f64), rates.commit_ms.update(times.sum_ms));
         page.value(
