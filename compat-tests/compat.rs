@@ -39,7 +39,8 @@ use options::Options;
 /// An available check, which the command line may or may not select.
 struct Entry {
     name: String,
-    /// True if the check starts its own brokers. Such checks are skipped when `--address` names an external broker.
+    /// True if the check starts its own brokers, in its own directory. Such checks are skipped when `--address` names
+    /// an external broker.
     own_directory: bool,
     run: fn(&Harness, &str) -> Result<String>,
 }

@@ -49,7 +49,8 @@ const SEGMENT: &str = "1048576";
 /// `--act kill|term|pause|torn|two|cut|full|power|blackout` selects one kind of failure. `--session` sets the broker
 /// session timeout in milliseconds.
 ///
-/// `--cluster --transactions` adds transactional producers and verifies their history (12 rounds, or 3 with `--quick`).
+/// `--cluster --transactions` adds transactional producers, and compares what they wrote with what consumers read (12
+/// rounds, or 3 with `--quick`).
 ///
 /// `--power` simulates power cuts, in which unsynced writes are lost. It tests a single node (200 rounds;
 /// `--act load|stop|again|twice|rest` selects one scenario), or three nodes with `--cluster` (50 rounds).

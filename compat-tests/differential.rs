@@ -71,7 +71,7 @@ const PARTS: &[(&str, Part)] = &[
     ("configs", configs::run),
 ];
 
-/// Runs the whole script against a fresh pair of brokers, and compares the responses.
+/// Sends the fixed request sequence in `PARTS` to a fresh pair of brokers, and compares the responses.
 ///
 /// # Errors
 /// Responses differ in a way that `differences.rs` does not list, or a listed difference does not occur.

@@ -7,8 +7,8 @@ use anyhow::{Context, Result};
 use crate::recording::Line;
 use crate::{recording, shell};
 
-/// Runs `cargo x cluster ARGS`. The arguments are passed to the `judge` binary of `compat-tests`, except for
-/// `--record FILE`, which writes the output as an animated SVG. The command works without `cargo x setup`.
+/// Runs `cargo x cluster ARGS`. The option `--record FILE` writes the output as an animated SVG. All other arguments
+/// are passed to `judge`, the test runner in `compat-tests`. The command works without `cargo x setup`.
 ///
 /// # Errors
 /// If cargo cannot be started, or the file cannot be written.

@@ -30,7 +30,7 @@ type Piece = (Arc<Mutex<Log>>, u64, usize);
 
 type Logs = Arc<Mutex<BTreeMap<(String, i32), Arc<Mutex<Log>>>>>;
 
-/// `judge floor PORT DIR`: runs until it is killed.
+/// Runs the floor until its process is killed. This is the subcommand `floor PORT DIR` of the test harness.
 ///
 /// # Errors
 /// The port is in use.

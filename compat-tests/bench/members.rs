@@ -29,8 +29,8 @@ const SUBSCRIPTION: &[u8] = b"\0\0\0\0\0\x01\0\x06joined\xff\xff\xff\xff";
 const SESSION_MS: i32 = 300_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Combined heartbeat rate of all members while their group forms. A member learns of a rebalance only at its next
-/// heartbeat. With a fixed interval, that wait would dominate the time measured for a small group. With a fixed
-/// combined rate, a smaller group gets a shorter interval.
+/// heartbeat. If the interval were the same for all group sizes, that wait would dominate the time measured for a small
+/// group. The combined rate is fixed instead, so a smaller group gets a shorter interval.
 const HEARTBEATS_PER_SECOND: f64 = 5000.0;
 
 /// A group member. Several members may share a connection.

@@ -1,4 +1,5 @@
-//! Results of a benchmark: samples by row and contender (broker), medians, ratios, and aims (performance targets).
+//! Results of a benchmark: samples by table line and contender (broker), medians, ratios, and aims (performance
+//! targets).
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -7,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Contender;
 
-/// Unit of a row.
+/// Unit of a table line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     MegabytesPerSecond,
@@ -34,7 +35,7 @@ impl Unit {
     }
 }
 
-/// Performance target of a row: a limit on Ottla's figure, or on the ratio of that figure to Kafka's.
+/// Performance target of a table line: a limit on Ottla's figure, or on the ratio of that figure to Kafka's.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Aim {
     /// Ottla / Kafka is at least this.
@@ -55,7 +56,7 @@ struct Line {
     samples: BTreeMap<Contender, Vec<f64>>,
 }
 
-/// All rows, in the order of their first measurement.
+/// All lines of the table, in the order of their first measurement.
 #[derive(Debug, Default)]
 pub struct Sheet(Vec<Line>);
 
@@ -126,12 +127,12 @@ impl Sheet {
         Value::Array(self.0.iter().map(line).collect())
     }
 
-    /// Returns the number of rows whose aim can be evaluated.
+    /// Returns the number of lines whose aim can be evaluated: those with figures for both Ottla and Kafka.
     pub fn aims(&self) -> usize {
         self.0.iter().filter(|line| line.is_met().is_some()).count()
     }
 
-    /// Returns the rows whose aims are missed.
+    /// Returns a description of each line that misses its aim.
     pub fn missed(&self) -> Vec<String> {
         let missed = self.0.iter().filter(|line| line.is_met() == Some(false));
         missed

@@ -42,8 +42,8 @@ pub fn rounds(
             let dir = dir.join(format!("{round}-{}", contender.text()));
             let mut cluster = Three::start(*contender, &dir).with_context(|| contender.text())?;
             measure(&mut cluster).with_context(|| contender.text())?;
-            // Kill the nodes by dropping the cluster. A controlled shutdown needs a majority of the controllers, which
-            // the last nodes to stop would not have.
+            // Drop the cluster, which kills the nodes. A controlled shutdown is avoided because it needs a majority of
+            // the controllers, and the last nodes to stop would not have that majority.
             drop(cluster);
             std::fs::remove_dir_all(&dir)?;
         }

@@ -88,8 +88,9 @@ fn measure(cluster: &mut Three, partitions: i32, sheet: &mut Sheet) -> Result<()
     make_large(cluster, partitions * LARGE, sheet)
 }
 
-/// Creates one large topic, and measures the time until all its partitions are served. CreateTopics latency would not
-/// be comparable: Apache Kafka responds before any partition exists, Ottla only once the partitions have leaders.
+/// Creates one large topic, and measures the time until all its partitions are served. The latency of CreateTopics is
+/// not measured, because it is not comparable: Apache Kafka responds before any partition exists, Ottla only once the
+/// partitions have leaders.
 fn make_large(cluster: &Three, partitions: i32, sheet: &mut Sheet) -> Result<()> {
     let title = format!("3 nodes, {partitions} partitions with 3 replicas in one topic: all led");
     let watch = Stopwatch::start();

@@ -40,7 +40,7 @@ impl View {
     /// Connects to a node.
     ///
     /// # Errors
-    /// The node is unknown or is not listening.
+    /// No node has this id, or the node is not listening.
     pub fn connect(&self, id: i32) -> Result<Connection> {
         let index = usize::try_from(id - 1).ok();
         let address = index.and_then(|index| self.addresses.get(index)).with_context(|| format!("no node {id}"))?;

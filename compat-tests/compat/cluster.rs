@@ -62,8 +62,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
         Entry::isolated(format!("cluster mixed under ottla, {SECURE}"), mixed),
         Entry::isolated(format!("cluster mixed under ottla, {}", Release::Next.version()), mixed),
         Entry::isolated("cluster far apart", |harness, name| {
-            // Stay within the limit of 10,000 metadata records per request: the topic takes one, and so does each
-            // partition.
+            // Stay within the limit of 10,000 metadata records per request: the topic takes one record, and so does
+            // each partition.
             let partitions = if harness.options.all { 9_999 } else { 2_000 };
             far_apart::run(harness.options.against, &harness.folder(name)?, partitions)
         }),
@@ -111,8 +111,8 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
     }
     nodes.check_health()?;
     for (index, id) in ids.into_iter().enumerate() {
-        // With Apache Kafka, shut down only the first node gracefully, and kill the others. Stopping a second node
-        // leaves the controllers without a majority, and a controlled shutdown then waits five minutes.
+        // With Apache Kafka, shut down only the first node gracefully, and kill the others. Once a second node stops,
+        // the controllers have no majority, and a controlled shutdown would wait five minutes.
         if kind == Kind::Ottla || index == 0 {
             nodes.terminate(id)?;
         } else {
@@ -123,8 +123,9 @@ fn run(kind: Kind, dir: &Path) -> Result<String> {
     Ok(format!("{summary}; {commits} commits were acknowledged and none was lost"))
 }
 
-/// Checks that OffsetFetch returns the last acknowledged commit. If stale reads are possible, retries until the time
-/// limit. Retrying cannot hide a loss, because a lost commit never reappears.
+/// Checks that OffsetFetch returns the last acknowledged commit. If the coordinator may return a stale offset for a
+/// while, as Apache Kafka's does, retries until the time limit. Retrying cannot hide a loss, because a lost commit
+/// never reappears.
 fn none_lost(run: &TestRun, member: &Member) -> Result<()> {
     let since = Stopwatch::start();
     loop {

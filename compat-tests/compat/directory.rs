@@ -26,8 +26,8 @@ pub fn entries(options: &Options) -> Vec<Entry> {
     let pairs = if ours == kafka { vec![(kafka, kafka)] } else { vec![(ours, kafka), (kafka, ours)] };
     let mut entries = Vec::new();
     for (writer, reader) in pairs.iter().copied().filter(|_| ours != kafka) {
-        // Apache Kafka's next release formats directories differently, so test that release too.
-        // By default, one check per direction runs.
+        // Apache Kafka's next release (`Release::Next`) formats directories differently, so test that release too.
+        // Without `--all`, run only one check per direction.
         for (quorum, signal) in [("dynamic", "SIGKILL"), ("static", "SIGTERM")] {
             if options.all || quorum == "dynamic" {
                 let name = check_name(writer, reader, quorum, signal);
@@ -80,8 +80,8 @@ fn run(harness: &Harness, name: &str) -> Result<String> {
     let node_id = layout.node_id;
     let state_of = |broker: &Broker| state::state(&harness.tools, &broker.address(), node_id);
     let check_files = |kind: Kind, node: &Node| {
-        // Apache Kafka 4.4.0 leaves the indexes of its metadata log preallocated even after a clean shutdown, so
-        // check its files as if it had crashed.
+        // Apache Kafka 4.4.0 (`Release::Next`) leaves the indexes of its metadata log preallocated even after a clean
+        // shutdown, so check its files as if it had crashed.
         let clean = clean && (kind == Kind::Ottla || release == Release::Judge);
         dump::dump(&harness.tools, &node.log_dirs(), clean).with_context(|| format!("files of {}", kind.name()))
     };

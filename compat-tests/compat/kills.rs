@@ -15,8 +15,8 @@ use crate::rng::Rng;
 /// Time to wait before each kill.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long a killed node stays down: about the startup time of a JVM. If a node is back immediately, librdkafka
-/// passes the node's NOT_COORDINATOR error on to the application, and librdkafka's tests count that as a failure.
+/// How long a killed node stays down: about the startup time of a JVM. If the node came back immediately, librdkafka
+/// would pass the node's NOT_COORDINATOR error on to the application, and librdkafka's tests count that as a failure.
 const OUTAGE: Duration = Duration::from_secs(3);
 
 /// Starts three nodes with auto topic creation enabled.

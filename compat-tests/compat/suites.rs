@@ -59,7 +59,8 @@ trait Suite: Sync {
         false
     }
 
-    /// Returns the broker layout that a check needs, and a name for that layout.
+    /// Returns the broker configuration that a check needs, and a name for that configuration. Checks that get the same
+    /// name share one broker.
     fn broker(&self, check: &str) -> (&'static str, Layout);
 
     /// Runs the tests of one check, and returns the outcome of each test that reported one.

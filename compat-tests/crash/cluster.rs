@@ -85,14 +85,15 @@ pub struct Plan {
     pub rounds: u64,
     /// Kind of failure; `None` injects several kinds in turn (see `run_all`).
     pub act: Option<Act>,
-    /// Runs transactions alongside the other load, and verifies their history.
+    /// Runs transactions alongside the other load, and compares what they wrote with what consumers read.
     pub transactions: bool,
-    /// Additional configuration for every node.
+    /// Additional configuration keys for every node, with their values.
     pub keys: Vec<(String, String)>,
 }
 
-/// Injects the kind of failure in `plan.act`. If that is `None`, injects those in `Act::TURNS`, then network cuts, then
-/// a full disk (skipped with transactions). The last two need a different node setup, so each gets its own cluster.
+/// Injects the kind of failure in `plan.act`. If that is `None`, injects the failures in `Act::TURNS`, then network
+/// cuts, then a full disk (skipped with transactions). Network cuts and the full disk each get a cluster of their own,
+/// because they need a different node setup.
 ///
 /// # Errors
 /// The same as for [`run_rounds`].

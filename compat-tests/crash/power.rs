@@ -259,8 +259,8 @@ impl Node {
         self.disk.restore(&mut self.rng)
     }
 
-    /// Cuts the power during or after a controlled shutdown. The clean shutdown file may exist only if all data are
-    /// on disk.
+    /// Cuts the power during or after a controlled shutdown. If the clean shutdown file exists afterwards, all data
+    /// must be on disk.
     fn stop_and_cut(&mut self, running: Running) -> Result<String> {
         self.load(&running, 300, |_| Ok(()))?;
         running.process.request_shutdown();

@@ -182,8 +182,8 @@ fn decompress(codec: i16, bytes: &[u8]) -> Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Returns one line for each batch, then a summary line. Compressed records are decompressed first, since encoders
-/// differ.
+/// Returns one line for each batch, then a summary line. Compressed records are decompressed first, since the two
+/// brokers may compress the same records to different bytes.
 pub fn lines(partition: i32, bytes: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut complete_bytes = 0;

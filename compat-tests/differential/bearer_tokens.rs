@@ -148,7 +148,7 @@ pub fn run(kind: Kind, dir: &Path, layout: Layout, keys: &Path, signing: &Encodi
         .with("sasl.oauthbearer.expected.audience", "kafka,other")
         .with("sasl.oauthbearer.expected.issuer", "idp");
     let mut client = Client::new(Node::new(dir, layout)?.start(kind)?)?;
-    // Create the tokens after the startup, which may be slow: the token that "expired a moment ago" must still be
+    // Create the tokens only now, because the startup may be slow. The token that "expired a moment ago" must still be
     // within the 30 seconds of clock skew that the broker allows.
     let messages = messages(signing)?;
     for (part, port, messages) in

@@ -1,8 +1,8 @@
 //! The client of the differential tests. It sends requests to one broker and records each response as text.
 //!
-//! Usage: [`Client::new`] with a running broker, [`Client::start_part`] to name the steps that follow, then
-//! [`Client::send`] and its variants for responses that are compared, [`Client::call`] for those that are not, and at
-//! the end [`Client::take_steps`].
+//! Call [`Client::new`] with a running broker, and [`Client::start_part`] to name the steps that follow.
+//! [`Client::send`] and its variants record each response as a [`Step`] for comparison; [`Client::call`] records
+//! nothing. At the end, collect the steps with [`Client::take_steps`].
 
 use std::fmt::Debug;
 use std::io::{self, ErrorKind};
@@ -469,7 +469,7 @@ impl Client {
 
     /// Waits until the broker has applied all earlier changes of the metadata: Apache Kafka's broker lags slightly
     /// behind its controller. Changes the configuration of [`BARRIER_TOPIC`] and waits for the new value. This is done
-    /// twice, since the first value may be visible before earlier changes have taken full effect.
+    /// twice: when the first new value becomes visible, the broker may still be acting on earlier changes.
     ///
     /// # Errors
     /// A change is not applied in time.

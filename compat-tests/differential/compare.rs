@@ -9,8 +9,8 @@ use super::client::Step;
 use super::differences::{Difference, LISTED};
 use crate::kit::Kind;
 
-/// Step label prefixes of the scripts that run separately from the main script. `three:` and `trouble:` use a
-/// three-node cluster, and `controller:` uses the controller listener.
+/// The label prefixes of the scripts (fixed sequences of requests) that run separately from the main script. `three:`
+/// and `trouble:` use a three-node cluster, and `controller:` uses the controller listener.
 const OWN_SCRIPTS: [&str; 3] = ["three:", "trouble:", "controller:"];
 
 /// Maximum number of distinct differences that are printed.

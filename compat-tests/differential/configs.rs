@@ -260,8 +260,8 @@ fn incremental(client: &mut Client) -> Result<()> {
         for (kind, resource, key, operation, value) in CHANGES {
             let request = set(*kind, resource, &[(key, *operation, *value)]);
             let label = format!("{kind} {resource} {key} {operation} {value:?}");
-            // A new thread count is validated against the current one, so wait until the previous change has been
-            // applied.
+            // The broker validates a new thread count against the current count, so wait until it has applied the
+            // previous change.
             if key.ends_with("threads") {
                 client.settle()?;
             }

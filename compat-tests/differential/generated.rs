@@ -1,5 +1,5 @@
 //! Requests generated from Kafka's schemas for every version of the APIs in `APIS`: with defaults, with each nullable
-//! field null, and with one and two elements in every list.
+//! field set to null in turn, and with one and two elements in every list.
 
 use anyhow::Result;
 use uuid::Uuid;
@@ -137,8 +137,8 @@ fn value(field: &Field, fill: Fill<'_>, path: &str) -> Value {
         return Value::Null;
     }
     match (&field.kind, field.name.as_str()) {
-        // Override the default of these fields: 0 would suppress the response (`Acks`), identify the sender as a
-        // follower (`ReplicaId`), or time out immediately (`TimeoutMs`).
+        // Do not leave these fields at 0. With `Acks` 0 there would be no response, with `ReplicaId` 0 the sender would
+        // count as a follower, and with `TimeoutMs` 0 the request would time out immediately.
         (_, "Acks" | "ReplicaId") => Value::Int(-1),
         (_, "TimeoutMs") => Value::Int(10_000),
         (FieldType::Text, _) if fill.names.of(field).is_some() => text(field, fill),

@@ -7,15 +7,16 @@ use super::client::Client;
 use super::{generated, groups};
 use crate::schema::{Schemas, Value};
 
-/// Placeholder for strings during encoding. It has the same length as the bytes that replace it.
+/// Stands in for every string while a request is encoded. Afterwards it is overwritten with [`BYTES`], which has the
+/// same length.
 const MARK: &str = "a-mark-of-17-long";
 /// A byte that never occurs in UTF-8, an invalid continuation byte, incomplete sequences of two, three and four bytes,
 /// half a surrogate pair, and an overlong zero.
 const BYTES: &[u8; MARK.len()] = b"a\xff\xc3(\xe2\x82b\xf0\x9f\xa6c\xed\xa0\x80\xc0\x80d";
 
 pub fn run(client: &mut Client) -> Result<()> {
-    // The generated group ids may hash to any partition of `__consumer_offsets`, so wait until all are loaded. The
-    // topic has four partitions in these tests, and the groups "a" to "d" each hash to a different one.
+    // The generated group ids may hash to any partition of `__consumer_offsets`, so wait until all partitions are
+    // loaded. The topic has four partitions in these tests, and the groups "a" to "d" each hash to a different one.
     groups::requests::wait_for_coordinators(client, &["a", "b", "c", "d"])?;
     // Skip InitProducerId: its only string is the transactional id, and setting that would make the producer
     // transactional.

@@ -94,7 +94,8 @@ fn shrink(
     let cuts = cuts.flat_map(|size| (0..=len - size).rev().step_by(size).map(move |at| (at, size)));
     let shorter = cuts.map(|(at, size)| [&actions[..at], &actions[at + size..]].concat());
     let simpler = SIMPLIFICATIONS.iter().flat_map(|change| {
-        // Try simplifying all actions at once first: the difference may depend on two actions being equal.
+        // First try simplifying all actions at once. The difference may need two equal actions, and simplifying one at
+        // a time would make them unequal.
         let all = actions.iter().map(|action| change(action).unwrap_or_else(|| action.clone())).collect();
         let one = |at: usize| {
             let mut changed = actions.to_vec();

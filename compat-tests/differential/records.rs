@@ -159,8 +159,8 @@ pub fn compare(expected: &Partitions, actual: &Partitions) -> Result<String> {
 
 fn ordered(records: &[OffsetsRecord]) -> Vec<String> {
     let mut lines = Vec::new();
-    // Sort adjacent tombstones together, whatever their type: if several members leave at once, their tombstones are
-    // written member by member, and the order of the members varies.
+    // Treat all tombstones as one type, so that adjacent tombstones are sorted together. If several members leave at
+    // once, their tombstones are written member by member, and the order of the members varies.
     let kind =
         |it: &OffsetsRecord| if it.line.ends_with("value null") { "deleted".to_owned() } else { it.kind.clone() };
     for run in records.chunk_by(|one, next| kind(one) == kind(next)) {

@@ -32,7 +32,7 @@ const GROUP: &str = "readers";
 const TRANSACTIONAL_ID: &str = "copier";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Keys of the APIs to test in addition to those in `generated::APIS`.
+/// The API keys to test in addition to those in `generated::APIS`.
 const MORE_APIS: &[i16] = &[24, 25, 26, 27, 28, 30, 31, 34, 38, 39, 40, 41, 48, 49, 50, 51, 65, 66];
 /// ApiVersions and the two SASL APIs, which need no authorization.
 const FREE_APIS: &[i16] = &[17, 18, 36];

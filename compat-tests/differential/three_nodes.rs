@@ -188,8 +188,8 @@ fn partition_requests(client: &mut Client, at: &str) -> Result<()> {
             for epoch in [-1, 0, 5] {
                 let part = fetch_partition(partition, 0).with_current_leader_epoch(epoch);
                 let label = format!("{at} {topic}-{partition} epoch {epoch}");
-                // For the replicated topic, fetch an out-of-range offset: followers learn the high watermark late, so
-                // the response to a valid offset would depend on timing.
+                // For the replicated topic, fetch an out-of-range offset: a follower learns the high watermark with a
+                // delay, so its response for an offset in range would depend on timing.
                 let part = if topic == "r1" { part } else { part.with_fetch_offset(1 << 40) };
                 for v in [9, 11, 12, 13, 16, 17, 18] {
                     let mut request = fetch(topic, vec![part.clone()]);

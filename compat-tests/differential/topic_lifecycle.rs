@@ -147,8 +147,8 @@ impl Sessions {
         Ok(Self { each })
     }
 
-    /// Fetches from each session three times. A change to a partition must be reported only once, whereas an error must
-    /// be repeated in every response.
+    /// Fetches from each session three times. The broker must report a change to a partition only once, but must repeat
+    /// an error in every response.
     fn fetch(&mut self, client: &mut Client, when: &str) -> Result<()> {
         for (v, session, epoch, _) in &mut self.each {
             for n in 0..3 {

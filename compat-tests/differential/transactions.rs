@@ -59,7 +59,8 @@ fn init(id_text: &str) -> InitProducerIdRequest {
         .with_producer_epoch(-1)
 }
 
-/// Waits until the coordinator of the transactional id has loaded, and any commit or abort in progress has completed.
+/// Waits until the coordinator of the transactional id has loaded, and until any commit or abort in progress has
+/// completed.
 fn settle(client: &mut Client, transactional_id: &str) -> Result<()> {
     // COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE and NOT_COORDINATOR.
     const WAITS: [i16; 3] = [14, 15, 16];
@@ -197,7 +198,7 @@ fn observe(client: &mut Client, when: &str, producer: &Producer) -> Result<()> {
 }
 
 /// Commits one transaction and aborts another. Calls each transaction API at `version`, capped at the API's newest
-/// version. With v5, the producer follows the protocol of `transaction.version` 2 (KIP-890).
+/// version. If `version` is 5, the producer follows the protocol of `transaction.version` 2 (KIP-890).
 fn one_transaction(client: &mut Client, version: i16) -> Result<()> {
     let transactional_id = format!("version {version}");
     settle(client, &transactional_id)?;

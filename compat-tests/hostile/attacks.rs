@@ -127,7 +127,7 @@ impl Attacker {
                 }
                 read_responses(&mut stream);
             }
-            // A frame whose length prefix announces 100 MiB, but only up to 256 KiB are sent.
+            // A frame whose length prefix announces 100 MiB. At most 256 KiB of it are sent.
             "announced" => {
                 stream.write_all(&(100i32 << 20).to_be_bytes())?;
                 stream.write_all(&[0, 0, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0])?;

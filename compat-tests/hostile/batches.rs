@@ -67,7 +67,7 @@ pub fn malformed(rng: &mut Rng, bombs: &[Bomb]) -> Result<Vec<u8>> {
         }
         _ => {
             // A decompression bomb. Only one batch in eight is a bomb, because decompression takes CPU time away from
-            // honest clients.
+            // the well-behaved clients that run during the attacks.
             let (codec, bytes) = &bombs[rng.index(bombs.len())];
             batch_with_payload(*codec, bytes, 1, None, 1)?
         }

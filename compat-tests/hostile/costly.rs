@@ -37,12 +37,14 @@ use nodes::{LeaderState, Nodes};
 const KILL_ABOVE_KIB: u64 = 3 << 20;
 /// Time limit for a broker to finish requests whose clients have left.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Share of the machine's CPU time that other processes may use before the latency limit for honest clients is raised.
+/// If other processes use more than this share of the machine's CPU time, the latency limit for honest clients is
+/// raised.
 const OTHERS_SHARE: f64 = 0.1;
 /// Scales the latency limit on a busy machine: the limit is multiplied by `1 + LOAD_FACTOR * share`, where `share` is
 /// the fraction of CPU time that other processes used.
 const LOAD_FACTOR: f64 = 40.0;
-/// A latency this high cannot be blamed on a brief stall of the test machine, so the measurement is not retried.
+/// The longest latency that a brief stall of the test machine could explain. A measurement that reaches it is not
+/// retried.
 const MAX_STALL: Duration = Duration::from_secs(1);
 /// Log fragments that indicate a crash of a Rust or Java program.
 const FATAL: [&str; 3] = ["panicked at", "memory allocation", "OutOfMemoryError"];
@@ -157,8 +159,9 @@ struct CostlyTest {
 struct Measured {
     /// Highest latency of any honest client.
     longest: Duration,
-    /// Highest resident memory of any broker during the attack (`most_kib`) and after it (`kept_kib`).
+    /// Highest resident memory of any broker during the attack.
     most_kib: u64,
+    /// Highest resident memory of any broker after the attack.
     kept_kib: u64,
     /// Share of the machine's CPU time used by processes other than the brokers and this one.
     others: f64,
@@ -192,8 +195,8 @@ impl CostlyTest {
         self.nodes.wait_in_sync(honest::TOPIC)
     }
 
-    /// Makes each attacking client send all bursts. A burst goes to every broker if `to_all` is set, and otherwise to
-    /// one broker, chosen round-robin.
+    /// Makes each attacking client send all bursts (groups of frames that are sent at once). A burst goes to every
+    /// broker if `to_all` is set, and otherwise to one broker, chosen round-robin.
     fn bursts(&mut self, bursts: &[Burst], to_all: bool) -> Result<(Measured, Responses)> {
         let sum = Mutex::new(Responses::default());
         let limit = self.limits.limit;
@@ -312,7 +315,8 @@ impl CostlyTest {
         false
     }
 
-    /// Verifies that the leaders and leader epochs are unchanged: a fenced broker would have lost its leaderships.
+    /// Verifies that no broker was fenced, by checking that the leaders and leader epochs are unchanged. A fenced
+    /// broker would have lost its leaderships.
     fn no_broker_was_fenced(&self, before: &BTreeMap<i32, LeaderState>) -> Result<()> {
         let now = self.nodes.leaders(honest::TOPIC)?.1;
         for (partition, was) in before {
@@ -373,8 +377,8 @@ impl CostlyTest {
         self.check_limits(&measured, &format!("the members joined in {:.1} s", took.as_secs_f64()))
     }
 
-    /// Repeats a measurement once if an honest client waited too long: the machine may have paused, but is unlikely to
-    /// do so twice.
+    /// Runs `measure`, and repeats it once if an honest client exceeded the latency limit but stayed below
+    /// [`MAX_STALL`]. The test machine may have stalled, and is unlikely to do so twice.
     fn retry_once<T>(&mut self, measure: impl Fn(&mut Self) -> Result<(Measured, T)>) -> Result<(Measured, T)> {
         let first = measure(self)?;
         let may_be_stall = first.0.longest > self.limits.longest && first.0.longest < MAX_STALL;

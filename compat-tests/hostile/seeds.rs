@@ -1,5 +1,5 @@
-//! Valid request frames, used as seeds for malformed frames and for fuzzing. Those for producing, fetching, and the
-//! administration of topics and the cluster are written by hand; the others are generated from Kafka's schemas.
+//! Valid request frames, used as seeds for malformed frames and for fuzzing. The frames for producing, fetching, and
+//! the administration of topics and the cluster are written by hand. The others are generated from Kafka's schemas.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ const GENERATED: &[&[i16]] = &[
     &[22, 24, 25, 26, 27, 28, 65, 66],
     // SASL, ACLs, delegation tokens and SCRAM credentials.
     &[17, 29, 30, 31, 36, 38, 39, 40, 41, 50, 51],
-    // Moves between log directories, and quotas.
+    // AlterReplicaLogDirs and client quotas.
     &[34, 48, 49],
 ];
 
@@ -135,8 +135,8 @@ pub fn frames() -> Result<Vec<(String, Vec<u8>)>> {
         let topic = describe_quorum_request::TopicData::default().with_topic_name(name("__cluster_metadata"));
         DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![part])])
     });
-    // Keep the cluster's features unchanged: set `validate_only`, or name an unknown feature in v0, which lacks the
-    // flag.
+    // Set `validate_only`, so that the cluster's features stay unchanged. Version 0 lacks that flag, so it names a
+    // feature that does not exist.
     all(&mut seeds, 0..=2, |v| {
         let feature = if v == 0 { "no.such.version" } else { "share.version" };
         let key = update_features_request::FeatureUpdateKey::default().with_feature(text(feature));

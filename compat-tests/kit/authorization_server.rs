@@ -145,9 +145,9 @@ impl State {
     }
 }
 
-/// Returns the subject of the JWT assertion (RFC 7523) in `form`, the body of a token request. Returns `None` unless
-/// the assertion uses RS256 and the request has no scope. The signature is not verified: only the broker is under test,
-/// and it never sees the assertion.
+/// Returns the subject of the JWT assertion (RFC 7523) in `form`, the body of a token request. Returns `None` if the
+/// assertion does not use RS256, or if the request has a scope. The signature is not verified: only the broker is under
+/// test, and it never sees the assertion.
 fn asserted_user(form: &str) -> Option<String> {
     let assertion = parameter(form, "assertion")?;
     let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(assertion.split('.').nth(1)?).ok()?).ok()?;

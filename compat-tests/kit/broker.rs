@@ -31,7 +31,7 @@ impl Kind {
         }
     }
 
-    /// Returns the implementation to compare with.
+    /// Returns the other implementation: Ottla for Apache Kafka, and vice versa.
     #[must_use]
     pub fn other(self) -> Self {
         match self {
@@ -105,7 +105,8 @@ impl Node {
         (0..self.layout.dirs).map(|n| self.dir.join(format!("data-{n}"))).collect()
     }
 
-    /// Formats the log directories with `kafka-storage format` or `ottla format`, unless one is already formatted.
+    /// Formats the log directories with `kafka-storage format` or `ottla format`. Does nothing if any of the
+    /// directories is already formatted.
     ///
     /// # Errors
     /// The tool fails; the error includes its output.
@@ -259,7 +260,7 @@ fn wait_until_ready(process: &Process, port: u16) -> Result<()> {
         if api_versions(address).is_ok() {
             return Ok(());
         }
-        // Back off by waiting on the process, so that an exit is noticed immediately.
+        // Between attempts, wait on the process instead of sleeping, so that an exit is noticed immediately.
         let pause = if since.elapsed() < Duration::from_millis(250) { 1 } else { 20 };
         if let Some(status) = process.wait(Duration::from_millis(pause)) {
             bail!("the broker exited with {status}; the end of its log:\n{}", process.log_tail());

@@ -12,7 +12,7 @@ use super::properties::{Layout, Quorum};
 use super::stopwatch::Stopwatch;
 use crate::raw::Connection;
 
-/// Node ids, chosen to have gaps and to differ from the default id.
+/// The node ids. They are not consecutive, and differ from the id in the default [`Layout`].
 pub const IDS: [i32; 3] = [3, 5, 8];
 /// Time limit for a cluster to start on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -154,8 +154,8 @@ impl Cluster {
     /// A broker does not shut down cleanly.
     pub fn end(mut self, clean: bool) -> Result<Vec<Node>> {
         let brokers: Vec<Broker> = self.brokers.iter_mut().filter_map(Option::take).collect();
-        // A controlled shutdown needs a majority of the voters, which is lost while the last two nodes stop. Apache
-        // Kafka would then wait for five minutes, so kill its last two nodes instead.
+        // A controlled shutdown needs a majority of the voters, and that majority is lost while the last two nodes
+        // stop. Without it, Apache Kafka would wait for five minutes, so kill its last two nodes instead.
         let stops_with_majority = brokers.len().saturating_sub(2);
         let can_stop_without_majority = self.kind == Kind::Ottla;
         for (at, broker) in brokers.into_iter().enumerate() {

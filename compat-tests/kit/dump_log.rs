@@ -1,4 +1,5 @@
-//! Searches the output of Kafka's `DumpLogSegments` for reports of faulty logs. The exit status does not reveal them.
+//! Searches the output of Kafka's `DumpLogSegments` for reports of faulty logs. The tool's exit status does not reveal
+//! these faults.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -78,7 +79,7 @@ pub fn faults<'a>(output: &'a str, compacted: &Compacted) -> Vec<&'a str> {
         if let Some(name) = line.strip_prefix("Non-consecutive offsets in ") {
             file = name.trim();
         } else if let Some((before_gap, _)) = line.split_once(" is followed by ") {
-            // Ignore a gap after offset -1: the tool reports one for every segment of a log except the first.
+            // Ignore a gap after offset -1: the tool reports such a gap for every segment of a log except the first.
             let before_gap = before_gap.trim().parse().unwrap_or(i64::MAX);
             if before_gap != -1 && !compacted.may_have_gap(file, before_gap) {
                 faults.push(line);

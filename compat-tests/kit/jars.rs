@@ -18,7 +18,7 @@ pub enum Release {
     /// The release that Ottla is compared with.
     #[default]
     Judge,
-    /// The next release. Migration tests run against it as well as against [`Release::Judge`].
+    /// The release after [`VERSION`]. Migration tests run against it as well as against [`Release::Judge`].
     Next,
 }
 
@@ -78,7 +78,7 @@ impl Release {
         }
     }
 
-    /// Returns the release's `pom.xml`. Omits the tools that were not published for 4.4.0; brokers do not need them.
+    /// Returns the release's `pom.xml`. For 4.4.0, omits the tools that were not published; brokers do not need them.
     fn pom(self) -> String {
         let absent = ["connect-file", "connect-mirror", "trogdor"];
         let is_published = |line: &&str| self == Self::Judge || !absent.iter().any(|artifact| line.contains(artifact));

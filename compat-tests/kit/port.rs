@@ -8,8 +8,8 @@ use std::sync::Mutex;
 
 use anyhow::{Result, bail};
 
-/// The ports to choose from. They are below the ephemeral range, so that no outgoing connection can take the port of a
-/// restarting broker.
+/// The ports to choose from. They are below the ephemeral range, from which the kernel picks the ports of outgoing
+/// connections. So no connection can take the port of a restarting broker.
 const PORTS: Range<u16> = 10_000..32_000;
 
 static USED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());

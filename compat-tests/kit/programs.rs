@@ -37,7 +37,8 @@ fn run(program: &OsStr, args: &[&str], input: &[u8]) -> Result<Output> {
         .spawn()?;
     let mut stdin = child.stdin.take().context("the program has no stdin")?;
     let input = input.to_owned();
-    // Ignore write errors: the program may exit before it has read all input, and its status shows whether it failed.
+    // Ignore write errors: the program may exit before it has read all input, and its exit status shows whether it
+    // failed.
     let writer = std::thread::spawn(move || drop(stdin.write_all(&input)));
     let output = child.wait_with_output()?;
     // Ignore the result: the writer thread never panics.

@@ -40,12 +40,13 @@ pub struct Layout {
 pub struct ExtraListener {
     name: &'static str,
     protocol: &'static str,
-    /// The listener's port. In a cluster, only the first node uses it (0 picks a free one); the others get free ports.
+    /// The listener's port. In a cluster, only the first node uses this port, and the others get free ports. If it is
+    /// 0, the first node gets a free port too.
     pub port: u16,
 }
 
 impl Default for Layout {
-    /// Uses unusual ids, so that a broker that ignores the configured values is caught.
+    /// Uses an unusual node id and cluster id, so that tests catch a broker that ignores the configured values.
     fn default() -> Self {
         Self {
             node_id: 7,

@@ -1,4 +1,5 @@
-//! A node with a plaintext listener and a TLS listener. The latter may require a SASL login or a client certificate.
+//! A node with a plaintext listener and a TLS listener. The TLS listener may require a SASL login or a client
+//! certificate.
 
 use std::path::{Path, PathBuf};
 

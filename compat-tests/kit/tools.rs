@@ -40,7 +40,7 @@ impl Output {
 #[derive(Debug)]
 pub struct Tools {
     child: Child,
-    /// The JVM's stdin, and the id of the last call.
+    /// The JVM's stdin, and the id of the most recently started tool run.
     stdin: Mutex<Option<(ChildStdin, i32)>>,
     running: Arc<Mutex<BTreeMap<i32, Sender<Output>>>>,
 }

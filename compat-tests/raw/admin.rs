@@ -50,7 +50,8 @@ pub fn wait_for_coordinator(connection: &mut Connection, id: &str) -> Result<()>
 /// # Errors
 /// A partition is not loaded in time.
 pub fn wait_for_all_coordinators(connection: &mut Connection) -> Result<()> {
-    // The hash of a one-character group id is the character's code, so 50 consecutive characters cover every partition.
+    // A group's partition is the hash of its id modulo 50. The hash of a one-character id is the character's code, so
+    // 50 consecutive characters cover every partition.
     ('A'..).take(50).try_for_each(|id| wait_for_coordinator(connection, &id.to_string()))
 }
 

@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest response that is accepted.
 const MAX_RESPONSE: usize = 256 << 20;
 
-/// A connection to a broker, which responds in the order of the requests.
+/// A connection to a broker. Responses arrive in the order of the requests.
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,

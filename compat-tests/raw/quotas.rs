@@ -16,7 +16,8 @@ use crate::kit::{Stopwatch, stopwatch};
 pub const QUOTA: u32 = 1_000_000;
 /// Record bytes per request. Small relative to the quota, so that a single request barely affects the measured rate.
 pub const BATCH: usize = 20_000;
-/// Position of the client id in a frame. The id is overwritten in place, so client ids must be five bytes long.
+/// Position of the client id in a frame. Frames are encoded with the id `judge`, which is then overwritten in place, so
+/// client ids must be five bytes long.
 pub const CLIENT_ID: Range<usize> = 14..19;
 
 /// Sets a client's produce and fetch quotas to [`QUOTA`].
@@ -54,7 +55,7 @@ pub fn produce(
     let mut payload = Vec::new();
     put_varint(&mut payload, record.len() as i64);
     payload.extend(record);
-    // Use the current time, or retention would delete the records.
+    // Use the current time as the timestamp. With an old timestamp, retention would delete the records.
     let batch = batch_with_payload(0, &payload, 1, None, i64::try_from(stopwatch::now_ms())?)?;
     let mut frame = frames::produce(topic, 1, &[(partition, &batch)])?;
     frame.get_mut(CLIENT_ID).context("the frame has no client id")?.copy_from_slice(client_id.as_bytes());

@@ -85,7 +85,7 @@ impl Transactional {
             .with_v3_and_below_topics(vec![topic])
     }
 
-    /// Builds a Produce request with one batch. The caller advances the sequence number.
+    /// Builds a Produce request with one batch. Does not advance the sequence number: the caller must do that.
     ///
     /// # Errors
     /// The batch cannot be encoded.
@@ -238,7 +238,7 @@ impl TransactionalProducer {
     pub fn end(&mut self, connection: &mut Connection, commit: bool) -> Result<()> {
         let request = self.state.end(commit);
         retry("EndTxn", || Ok(connection.call(3, &request)?.error_code))?;
-        // Wait for the markers by repeating EndTxn: the repeat succeeds only once they are written.
+        // Wait for the markers by repeating EndTxn: the repeated request succeeds only after they are written.
         retry("EndTxn", || Ok(connection.call(3, &request)?.error_code))
     }
 }

@@ -22,7 +22,8 @@ pub enum Value {
     Text(String),
     Bytes(Vec<u8>),
     Array(Vec<Value>),
-    /// An array with this many copies of an element. Placeholders in it ([`NUMBERED`]) become the copy's number.
+    /// An array with this many copies of an element. In each copy, placeholders ([`NUMBERED`]) become that copy's
+    /// number.
     Repeated(Box<Value>, usize),
     /// The fields that exist in the message's version, in schema order.
     Struct(Vec<(String, Value)>),

@@ -13,7 +13,7 @@ const CODECS: [Compression; 5] =
     [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
 fuzz_target!(|data: &[u8]| {
-    // The first byte selects the validation rules. Unless its high bit is set, correct the batches' checksums.
+    // The first byte selects the validation rules. If its high bit is clear, first fix the batches' checksums.
     let Some((rules_byte, data)) = data.split_first() else { return };
     let mut bytes = data.to_vec();
     if rules_byte & 0x80 == 0 {

@@ -1,5 +1,5 @@
-//! Fuzzes request frames: the header parser, the length check, and the decoder of every API and version must neither
-//! panic nor allocate much memory.
+//! Fuzzes the decoding of request frames: the header parser, the length check, and the decoder of every API and
+//! version. None of them may panic or allocate much memory.
 #![no_main]
 
 use std::future::Future;

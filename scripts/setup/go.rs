@@ -14,8 +14,8 @@ const MODULE: &str = "golang.org/toolchain@v0.0.1-go1.26.8.linux-amd64";
 const URL: &str = "https://proxy.golang.org/golang.org/toolchain/@v/v0.0.1-go1.26.8.linux-amd64.zip";
 const SHA256: &str = "30c2b1bf7dcc88d3eb0a1364e47ddd9128edb3110a30e8a0ef61cd5856b31de7";
 
-/// A module that requires a recent Go. Go 1.21 or later downloads the required toolchain when run in this module's
-/// directory.
+/// A Go module whose `go.mod` requires a recent version of Go. Go 1.21 or later downloads the required toolchain when
+/// run in this module's directory.
 const REQUIRING_MODULE: &str = "compat-tests/compat/suites/kgo";
 
 /// Installs the toolchain if necessary, and returns whether a usable one is available.

@@ -8,8 +8,8 @@ use crate::{paths, shell};
 /// The maximum number of lines in a Rust file.
 const LONGEST: usize = 700;
 
-/// Machine-specific paths and markers of unfinished work. Each is split in two, so that the check does not find it in
-/// this file.
+/// Machine-specific paths and markers of unfinished work. Each string is split in two, so that the check does not find
+/// it in this file.
 const STRAY: &[&str] = &[
     concat!("TO", "DO"),
     concat!("FIX", "ME"),
@@ -37,7 +37,8 @@ const EFFECTS: &[&str] = &[
 ];
 
 /// Parts of tokio and of the standard library that only the `host` crate may use. `host` gives each node its own clocks
-/// and random number generator. These APIs bypass them, or start tasks and threads that do not inherit them.
+/// and random number generator. The APIs listed here either bypass the node's clocks and generator, or start tasks and
+/// threads that do not inherit them.
 const HOST_ONLY: &[&str] = &[
     "tokio::runtime",
     "tokio::spawn",
@@ -76,9 +77,9 @@ pub fn tasks_outside_of_host() -> Result<Vec<String>> {
     Ok(matches(files(|path| shipped_crate(path).is_some_and(|name| name != "host"))?, HOST_ONLY))
 }
 
-/// Returns every `select!` that does not start with `biased;`, except in tests. Without it tokio polls the branches in
-/// random order, so simulations would not be reproducible. If a branch can be ready on every poll, put it last, or it
-/// starves the other branches.
+/// Returns every `select!` that does not start with `biased;`, except in tests. Without `biased;`, tokio polls the
+/// branches in random order, so simulations would not be reproducible. With it, the branches are polled from the top: a
+/// branch that can be ready on every poll must come last, or it would starve those below it.
 pub fn unordered_selects() -> Result<Vec<String>> {
     let mut found = Vec::new();
     for (path, text) in files(|path| shipped_crate(path).is_some())? {

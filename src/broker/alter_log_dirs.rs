@@ -1,4 +1,4 @@
-//! Moves replicas between the log directories of this broker, each in a task of its own (`ReplicaAlterLogDirsManager`,
+//! Moves replicas between the log directories of this broker, with one task per move (`ReplicaAlterLogDirsManager`,
 //! `ReplicaAlterLogDirsThread`, KIP-113).
 //!
 //! [`Node::alter_log_dir`] starts a move. Its task copies records into a future log until the copy has caught up. It
@@ -91,8 +91,8 @@ impl AlterLogDirsManager {
 
 impl Node {
     /// Starts to move the replica of a partition to the log directory with this path
-    /// (`ReplicaManager.alterReplicaLogDirs`). If there is no replica yet, returns an error but remembers to create
-    /// the replica in that directory. Blocks on the disk.
+    /// (`ReplicaManager.alterReplicaLogDirs`). If this broker has no replica yet, returns an error, but remembers the
+    /// directory for when the replica is created. Blocks on the disk.
     ///
     /// # Errors
     /// As in Apache Kafka: INVALID_TOPIC_EXCEPTION, LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, INVALID_REPLICA_ASSIGNMENT
@@ -166,8 +166,8 @@ impl Node {
     }
 
     /// Queues a directory assignment for the controller if the metadata does not show the expected log directory
-    /// (KIP-858). The expected directory is normally the replica's current one, or the target of a move that is about
-    /// to complete.
+    /// (KIP-858). The expected directory is normally the replica's current directory. When a move is about to complete,
+    /// it is the move's target.
     pub fn report_directory_if_changed(&self, partition: &Partition, registered: &PartitionRegistration) {
         let Some(dir) = self.logs.dir_of(&partition.id) else { return };
         let directory = match partition.log().is_corrupt() && registered.replicas.len() > 1 {
@@ -293,7 +293,8 @@ impl AlterLogDirsTask {
             Some(Err(error)) => return self.failed(node, &error),
             None => return NextStep::Stop,
         };
-        // Wake DeleteRecords requests: they also wait for the future replica's log start offset.
+        // Wake DeleteRecords requests. They wait for the future replica's log start offset to advance too, and the copy
+        // step may have advanced it.
         self.partition.delayed_deletes.wake();
         match copied {
             CopyStep::Copied(bytes) => {
@@ -325,7 +326,8 @@ impl AlterLogDirsTask {
             }
             PromotionStep::Wait => {
                 let mut stop = self.stop.clone();
-                // Use a fixed deadline: every append wakes this task, and must not postpone the retry.
+                // Use a fixed deadline. Every append wakes this task, so a timeout counted from now would keep
+                // postponing the retry.
                 let retry_at = self.assigned.plus(ASSIGN_RETRY);
                 let has_timed_out = tokio::select! {
                     biased;
@@ -381,7 +383,7 @@ impl AlterLogDirsTask {
     fn failed(&self, node: &Node, error: &CopyError) -> NextStep {
         let partition = &self.partition;
         match error {
-            // Cancel the move: retries would fail on the same damaged batch, and hold up other moves.
+            // Go on to cancel the move below. Retries would fail on the same damaged batch, and hold up other moves.
             CopyError::Rejected(AppendError::Batch(_)) => {}
             CopyError::Rejected(error) => {
                 warn!(partition = %partition.id, %error, "copying to the future replica failed; retrying");

@@ -31,7 +31,8 @@ impl Node {
             .with_broker_epoch(self.epoch().0)
             .with_directories(directories.collect());
         match self.controllers.call(request).await.map(|response| ErrorCode::from_code(response.error_code)) {
-            // Ignore per-partition errors, such as for a partition deleted meanwhile: only a failed request is retried.
+            // Retry only if the whole request fails. Ignore errors of single partitions, such as for a partition that
+            // was deleted meanwhile.
             Ok(Some(ErrorCode::None)) => {}
             failed => {
                 tracing::debug!(response = ?failed, "AssignReplicasToDirs failed and will be retried");

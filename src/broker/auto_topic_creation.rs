@@ -15,7 +15,8 @@ use crate::node::Node;
 use crate::text::{text, topic_name};
 
 /// The CreateTopics entry for `name`. An internal topic has its own partition count, replication factor and
-/// configuration. Other topics get the defaults that are set on this broker, or else the controller's (KIP-1211).
+/// configuration. Other topics get this broker's `num.partitions` and `default.replication.factor`. If one of these is
+/// not set explicitly, the controller's value applies (KIP-1211).
 fn creatable_topic(config: &NodeConfig, name: &TopicName) -> CreatableTopic {
     let (partitions, replication_factor, configs): (i32, i16, Vec<(&str, String)>) = match name.as_str() {
         "__consumer_offsets" => (
@@ -78,7 +79,7 @@ pub async fn auto_create(node: &Node, names: &[TopicName], client: Option<&Conte
         match ErrorCode::from_code(topic.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None | ErrorCode::TopicAlreadyExists => drop(errors.remove(&name)),
             // Clients do not expect these errors in a Metadata response, so report the topic as unknown.
-            // INVALID_REQUEST is returned for the reserved name `__cluster_metadata`.
+            // The controller returns INVALID_REQUEST for the reserved name `__cluster_metadata`.
             ErrorCode::InvalidRequest | ErrorCode::NotController | ErrorCode::ThrottlingQuotaExceeded => {
                 errors.insert(name, ErrorCode::UnknownTopicOrPartition);
             }

@@ -29,7 +29,7 @@ impl Settings {
         let logs = &config.logs;
         let threads = u64::try_from(logs.cleaner_threads).unwrap_or(0).max(1);
         let per_thread = |all: i64| u64::try_from(all).unwrap_or(0) / threads;
-        // NaN is not equal to itself, so `supervise` would mistake it for a changed setting.
+        // Replace NaN: it is not equal to itself, so `supervise` would mistake it for a changed setting.
         let replace_nan = |value: f64, otherwise: f64| if value.is_nan() { otherwise } else { value };
         Self {
             threads: logs.cleaner_threads,
@@ -97,7 +97,8 @@ async fn work(node: Arc<Node>, settings: Settings, throttler: Arc<Mutex<Throttle
     }
 }
 
-/// Compacts the filthiest log. Returns false if no log needs compaction, or if the compaction failed.
+/// Compacts the log with the highest dirty ratio. Returns false if no log needs compaction, or if the compaction
+/// failed.
 async fn clean_one(
     node: &Node,
     settings: CleanerConfig,
@@ -116,7 +117,7 @@ async fn clean_one(
             (job, bytes)
         })
         .await
-        // After a panic, mark the log uncleanable, or it would be picked again and starve all other logs.
+        // After a panic, mark the log as uncleanable. Otherwise it would be picked again and starve all other logs.
         .inspect_err(|_| log.set_uncleanable())?;
         let Some(bytes) = bytes else { break };
         let wait = throttler.lock().charge(bytes, host::clock::monotonic());

@@ -130,8 +130,8 @@ impl QuotaManagers {
         }))
     }
 
-    /// Charges a fetch response to the consumer's quota. If a throttle time is returned, the bytes are not charged and
-    /// the caller must not send the records.
+    /// Charges a fetch response to the consumer's quota. If the consumer must be throttled, undoes the charge and
+    /// returns the throttle time. The caller must then not send the records.
     pub fn record_fetch(&self, context: &Context, bytes: usize) -> Option<Duration> {
         let bytes_delay = self.fetch.record(context, bytes as f64);
         let time = bytes_delay.max(self.request_throttle(context));
@@ -142,8 +142,8 @@ impl QuotaManagers {
         Some(time)
     }
 
-    /// Returns the largest response size that does not exceed the consumer's quota on its own. A larger response would
-    /// be throttled each time, and the consumer would never progress.
+    /// Returns the size of the largest single response that stays within the consumer's quota. A larger response would
+    /// be throttled on every attempt, and the consumer would never progress.
     pub fn max_fetch_bytes(&self, context: &Context) -> i32 {
         if !self.fetch.is_enabled() {
             return i32::MAX;

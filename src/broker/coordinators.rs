@@ -1,5 +1,6 @@
 //! Coordinators: state machines that store their records in the partitions of an internal topic
-//! (`GroupCoordinatorService`, `CoordinatorRuntime`). This broker runs one for each partition that it leads.
+//! (`GroupCoordinatorService`, `CoordinatorRuntime`). This broker runs a coordinator for each partition of the topic
+//! that it leads.
 //!
 //! To add a kind of coordinator, implement [`CoordinatorShard`] for its state machine. [`Coordinators::on_metadata`]
 //! starts and stops coordinators as this broker gains and loses the leadership of their partitions;
@@ -56,7 +57,7 @@ pub struct Runtime<M: CoordinatorShard> {
     /// Creates the state machine for a partition.
     make: Box<dyn Fn() -> M + Send + Sync>,
     config: RuntimeConfig,
-    /// Limits concurrent loads to one per CPU. More would need more buffers and be no faster.
+    /// Limits concurrent loads to one per CPU. Further concurrent loads would need more buffers and be no faster.
     loads: Semaphore,
     /// The services passed to [`CoordinatorShard::run_command`].
     services: Arc<M::Services>,
@@ -83,8 +84,8 @@ impl<M: CoordinatorShard> Coordinators<M> {
     }
 
     /// Starts coordinators for partitions that this broker leads according to `image`, and stops those of other
-    /// partitions. `initial_events` returns the events that a coordinator processes before any request. It is called
-    /// only after the coordinator has loaded, so that the events are up to date.
+    /// partitions. `initial_events` returns the events that a coordinator processes before any request. That closure is
+    /// called only after the coordinator has loaded, so that the events are up to date.
     pub fn on_metadata(
         &self,
         node: &Node,
@@ -201,7 +202,8 @@ pub async fn coordinator_result<M: CoordinatorShard>(
     reply?.result().await
 }
 
-/// Returns the response that `respond` creates from a coordinator's reply: at once if the reply is known, else later.
+/// Calls `respond` to turn a coordinator's reply into a response. If the reply is still pending, returns a delayed
+/// response that waits for it.
 pub fn coordinator_response<M: CoordinatorShard, T: Send + 'static>(
     reply: Result<PendingReply<M>, ErrorCode>,
     respond: impl FnOnce(CoordinatorResult<M>) -> T + Send + 'static,

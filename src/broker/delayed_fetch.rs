@@ -1,8 +1,8 @@
-//! A purgatory for fetches that wait for `fetch.min.bytes` (`DelayedFetch`). Each fetch is parked once on all its
-//! partitions, and never polls them.
+//! A purgatory for fetches that wait for `fetch.min.bytes` (`DelayedFetch`). A fetch is parked on each of its
+//! partitions only once, and never polls them.
 //!
-//! An append adds its bytes to each fetch that is parked on its partition, and wakes only those that have enough by
-//! then. The cost of an append therefore does not depend on the number of partitions in a fetch.
+//! An append adds its bytes to each fetch that is parked on its partition, and wakes only the fetches that now have
+//! enough bytes. The cost of an append therefore does not depend on the number of partitions in a fetch.
 
 mod limit;
 #[cfg(test)]
@@ -80,8 +80,8 @@ struct NewRecords {
 }
 
 impl DelayedFetch {
-    /// Creates a fetch with the given number of partitions. Any new records wake it until [`DelayedFetch::set_missing`]
-    /// is called.
+    /// Creates a fetch with the given number of partitions. Until [`DelayedFetch::set_missing`] is called, any new
+    /// records wake the fetch.
     pub fn new(isolation: FetchIsolation, partitions: usize) -> Arc<Self> {
         let partitions = (0..partitions).map(|_| DelayedPartition::default()).collect();
         Arc::new(Self { isolation, missing: AtomicI64::new(0), partitions, woken: Notify::new() })
@@ -90,8 +90,8 @@ impl DelayedFetch {
     /// Starts a read of the partitions: records that are appended meanwhile wake the fetch.
     pub fn begin(&self) {
         self.missing.store(0, Ordering::Relaxed);
-        // Pairs with the fence in `DelayedFetches::each`: either an append sees the store above, or the read sees the
-        // new records.
+        // This fence pairs with the fence in `DelayedFetches::each`. Either a concurrent append sees that `missing` is
+        // 0 and wakes the fetch, or the read of the partitions sees the new records.
         fence(Ordering::SeqCst);
     }
 
@@ -110,8 +110,8 @@ impl DelayedFetch {
         self.missing.store(i64::try_from(bytes).unwrap_or(i64::MAX), Ordering::Release);
     }
 
-    /// Calls `read` at once, and whenever there may be enough bytes, until it returns a result. Returns `None` if the
-    /// deadline passes first.
+    /// Calls `read` until it returns a result: first at once, and then whenever there may be enough bytes. Returns
+    /// `None` if the deadline passes first.
     pub async fn wait_for<T>(&self, deadline: Instant, read: impl FnMut() -> Option<T>) -> Option<T> {
         host::task::wait_for_until(deadline, &self.woken, read).await
     }
@@ -161,8 +161,8 @@ pub struct DelayedFetches {
 }
 
 impl DelayedFetches {
-    /// Parks a fetch until it is dropped; `at` is this partition's index in the fetch. The caller must read the
-    /// partition after parking, so that no append is missed.
+    /// Parks a fetch on this partition until the fetch is dropped; `at` is this partition's index in the fetch. The
+    /// caller must read the partition after parking, so that no append is missed.
     pub fn park(&self, fetch: &Arc<DelayedFetch>, at: usize) {
         let mut parked = self.parked.lock();
         // Purge completed fetches only when the list is full, to amortize the cost.
@@ -178,7 +178,8 @@ impl DelayedFetches {
     /// Counts the log's new bytes towards the parked fetches, and wakes those that have enough. Every append calls
     /// this, so it must be cheap when no fetch is parked.
     pub fn on_new_records(&self, log: &Log) {
-        // Cache the last measured range: most fetches have counted up to the same offset.
+        // Cache the size of the last measured offset range. Most fetches have counted up to the same offset, so they
+        // ask for the same range.
         let mut last = None;
         let mut between = |from: Offset, to: Offset| match last {
             Some((range, records)) if range == (from, to) => records,

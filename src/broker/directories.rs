@@ -96,8 +96,9 @@ pub async fn open(config: Arc<NodeConfig>) -> anyhow::Result<LogManager> {
     .await?
 }
 
-/// Waits for a directory failure that stops the node, and returns its reason: all log directories have failed, or the
-/// one with the metadata log has failed (`LogManager.handleLogDirFailure`, `ReplicaManager.handleLogDirFailure`).
+/// Waits for a directory failure that stops the node, and returns the reason. The node stops if all log directories
+/// have failed, or if the directory with the metadata log has failed (`LogManager.handleLogDirFailure`,
+/// `ReplicaManager.handleLogDirFailure`).
 pub async fn failed(config: &NodeConfig, logs: &LogManager) -> String {
     let all_failed = async {
         let mut reason = "";

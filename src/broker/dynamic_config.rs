@@ -38,7 +38,7 @@ pub fn resolve(current: &NodeConfig, image: &Image) -> Option<NodeConfig> {
 }
 
 /// Keeps the configuration and the connection limits of a controller-only node up to date with the metadata. On a node
-/// with the broker role, the metadata publisher and the periodic housekeeping task do this.
+/// with the broker role, the metadata publisher and the periodic housekeeping task do this instead.
 pub async fn publish(config: SharedConfig, limits: SharedLimits, mut images: watch::Receiver<AppliedImage>) {
     let id = config.load().node_id;
     let mut before = Arc::new(Image::default());

@@ -88,7 +88,7 @@ impl Fetchers {
         }
     }
 
-    /// Returns the leaders that a partition is fetched from, with their epochs: at most one, unless there is a bug.
+    /// Returns the leaders that a partition is fetched from, with their epochs. More than one leader would be a bug.
     #[cfg(test)]
     pub fn followed(&self, key: TopicIdPartition) -> Vec<(NodeId, LeaderEpoch)> {
         let by_leader = self.by_leader.lock();
@@ -126,8 +126,8 @@ impl LeaderFetcher {
         }
     }
 
-    /// Truncates the partition's log if `step` says so and this broker is still a follower in `epoch`, and updates the
-    /// fetch state.
+    /// If `step` asks for a truncation, truncates the partition's log and updates the fetch state. The log is left
+    /// unchanged if this broker is no longer a follower in `epoch`.
     fn apply_step(&self, node: &Node, partition: &Partition, epoch: LeaderEpoch, step: FollowerStep) {
         let key = (partition.topic_id, partition.id.partition);
         let now = host::clock::now();

@@ -142,7 +142,7 @@ impl Node {
     }
 
     /// If this broker coordinates the group, adds the group's rebalance history to the tagged `fields` of a response.
-    /// Topic names are hidden unless the client's `rights` allow it to describe those topics.
+    /// The history names only the topics that the client may describe, according to `rights`.
     pub async fn add_history(&self, group: &str, rights: &Authorization, fields: &mut TaggedFields) {
         let response = group_result(self.send_to_group(group, Request::GroupHistory(group.to_owned()))).await;
         if let Ok(Response::GroupHistory(mut events)) = response {
@@ -167,8 +167,8 @@ fn deleted_topics(before: &Image, image: &Image, delta: &Delta) -> Vec<(TopicNam
     ids.filter_map(|id| before.topic_by_id(*id)).map(|topic| (topic.name.clone(), topic.id)).collect()
 }
 
-/// Returns the assignor name for an entry of `group.consumer.assignors`. The entry may be a Java class name. Unknown
-/// assignors were rejected when the configuration was validated.
+/// Returns the assignor name for an entry of `group.consumer.assignors`. The entry may be a Java class name. Returns
+/// `None` for an unrecognized assignor, but the validation of the configuration has already rejected those.
 fn assignor(configured: &str) -> Option<String> {
     Assignor::configured(configured).map(|assignor| assignor.name().to_owned())
 }

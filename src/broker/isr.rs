@@ -1,5 +1,5 @@
 //! Sends ISR changes to the controller for the partitions that this broker leads (`AlterPartitionManager`). Changes
-//! that arrive while an AlterPartition request is in flight go together into the next one.
+//! that arrive while an AlterPartition request is in flight are batched into the next request.
 
 #[cfg(test)]
 mod tests;
@@ -67,8 +67,8 @@ impl Node {
         match partition.on_follower_fetch(fetch, request_epoch) {
             Ok(Some(change)) => self.isr_changes.add(partition, change),
             Ok(None) => {}
-            // The follower is not a known replica. UNKNOWN_LEADER_EPOCH would imply that this leader's metadata is
-            // stale, but without an epoch in the request the follower's metadata is just as likely to be stale.
+            // The follower is not a known replica. Do not return UNKNOWN_LEADER_EPOCH, which implies that this leader's
+            // metadata is stale. The request has no epoch, so the stale metadata may just as well be the follower's.
             Err(ErrorCode::UnknownLeaderEpoch) if request_epoch == -1 => return Err(ErrorCode::NotLeaderOrFollower),
             Err(error) => return Err(error),
         }
@@ -95,7 +95,7 @@ struct AlterPartitionSender<'a, C> {
 }
 
 impl<C: ControllerChannel<AlterPartitionRequest>> AlterPartitionSender<'_, C> {
-    /// Sends changes in one request. Queues those that need a retry, and any follow-up changes, for the next request.
+    /// Sends the `pending` changes in one request. Queues retries and follow-up changes for the next request.
     async fn send(&self, pending: Vec<UnsentIsrChange>) {
         let response = match self.controller.call(self.request(&pending)).await {
             Ok(response) if response.error_code == 0 => response,

@@ -85,7 +85,7 @@ use topic_settings::TopicSettings;
 const GRACE: Duration = Duration::from_secs(3);
 
 /// A future returned by the methods of [`Running`]. It is boxed to save compile time. An unboxed future is compiled in
-/// every crate that polls it, so the binary and each test crate would recompile the whole node.
+/// every crate that polls it. Without the box, the binary and each test crate would recompile the whole node.
 pub type NodeFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A running node.

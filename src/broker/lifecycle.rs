@@ -29,7 +29,8 @@ use wire::broker_heartbeat::BrokerHeartbeatRequest;
 use crate::node::Node;
 use crate::text::{text, text_or_null};
 
-/// Interval between heartbeats after a failed one, and while the broker waits to be unfenced or to shut down.
+/// Delay before the next heartbeat after a heartbeat fails. Also applies while the broker waits to be unfenced or to
+/// shut down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for the controller. After this time, a controlled shutdown that gets no response is abandoned, and
 /// a broker that is still unregistered logs a warning.
@@ -53,7 +54,7 @@ pub struct BrokerLifecycle {
     ready: AtomicBool,
     stopping: AtomicBool,
     response: watch::Sender<Option<HeartbeatResponse>>,
-    /// True once a failed log directory could not be reported within `log.dir.failure.timeout.ms`.
+    /// True if a failed log directory could not be reported to the controller within `log.dir.failure.timeout.ms`.
     report_timed_out: watch::Sender<bool>,
 }
 

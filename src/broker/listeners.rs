@@ -14,7 +14,7 @@ use quotas::{EntityPart, Window};
 use requests::{SaslListener, principal_mapper};
 use tls::{ServerTls, SharedConfig};
 
-/// The error for a listener whose host name cannot be determined.
+/// The error message for an advertised listener whose host name cannot be determined.
 pub const NO_NAME: &str = "an advertised listener has no host, and the lookup of this machine's name failed";
 
 /// Binds the broker's listeners. Clients can connect from now on; their requests are served once the node has started.

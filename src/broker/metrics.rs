@@ -56,12 +56,13 @@ pub struct BrokerMetrics {
     pub requests: Arc<RequestMetrics>,
     /// The metrics that clients push.
     pub clients: ClientTelemetry,
-    /// True if the metrics of this node are served. Otherwise request latencies are not measured.
+    /// True if this node serves its metrics (`ottla.metrics.listener` is set). Request latencies are measured only in
+    /// that case.
     are_served: AtomicBool,
 }
 
 impl BrokerMetrics {
-    /// Returns true if the metrics of this node are served.
+    /// Returns true if this node serves its metrics, that is, if `ottla.metrics.listener` is set.
     pub fn are_served(&self) -> bool {
         self.are_served.load(Relaxed)
     }
@@ -149,8 +150,8 @@ impl web::Pages for NodePages {
                     None => web::Page::text(StatusCode::OK, "ready"),
                     Some(missing) => web::Page::text(StatusCode::SERVICE_UNAVAILABLE, missing),
                 }),
-                // Disable the console, because it would bypass host-based ACLs: its requests come from this node's
-                // address, not from the user's.
+                // Disable the console if any ACL names a host. The console's requests come from this node's address,
+                // not from the user's, so they would bypass such an ACL.
                 _ if self.sources.has_acls_with_hosts() => {
                     let message = "the console is disabled because an ACL has a host other than *";
                     Some(web::Page::text(StatusCode::FORBIDDEN, message))

@@ -92,8 +92,8 @@ pub struct Node {
     /// Tasks whose failure stops the node.
     pub tasks: Essential,
     admission: Admission,
-    /// Separate admission control for forwarded requests, so that they do not hold up other requests while they wait
-    /// for the controller.
+    /// Limits the total size of the large forwarded requests in flight. This limit is separate from `admission`, so
+    /// that requests waiting for the controller do not hold up other requests.
     forwarding_admission: Admission,
     /// The TLS configurations of this node's listeners; set at startup.
     pub listener_tls: OnceLock<Vec<ServerTls>>,
@@ -141,7 +141,7 @@ impl ApiRequestHandler for Node {
 
     /// Lets follower fetches skip the admission queue for large requests, because every acks=all write waits for them.
     fn is_urgent(&self, context: &Context, entries: usize) -> bool {
-        // An urgent request with more entries than this would occupy a network thread for too long.
+        // Do not exempt a request with more entries than this: it would occupy a network thread for too long.
         const MAX_ENTRIES: usize = 10_000;
         // Check the size first: small requests are never queued, so they need no exemption.
         (LONG_REQUEST_ENTRIES..=MAX_ENTRIES).contains(&entries)
@@ -272,8 +272,8 @@ impl Node {
         Authorization::new(self.authorizer.as_ref(), &self.image.load().image, context)
     }
 
-    /// Returns true if a client may fetch as a follower. Used only to give follower fetches priority. The fetch is
-    /// authorized again when it is handled, and a denial is logged then.
+    /// Returns true if a client may fetch as a follower. Used only to give follower fetches priority. A denial here is
+    /// logged only at trace level. The fetch handler authorizes the fetch again, and logs a denial as usual.
     pub fn may_replicate(&self, context: &Context) -> bool {
         self.authorization(context).cluster_or_resource(AclOperation::ClusterAction)
     }
@@ -384,8 +384,8 @@ impl Node {
         Some((endpoint.host.clone(), endpoint.port))
     }
 
-    /// Returns the backoff for fetches from a leader after an error (`replica.fetch.backoff.ms`). Its field `now` comes
-    /// from [`host::clock::uptime`].
+    /// Returns the backoff for fetches from a leader after an error (`replica.fetch.backoff.ms`). The result's `now`
+    /// field comes from [`host::clock::uptime`].
     pub fn backoff(&self) -> Backoff {
         let max_ms = self.config().replication.fetch_backoff_ms.into();
         Backoff { now: host::clock::uptime(), max_ms }

@@ -144,7 +144,7 @@ impl Partition {
         let epoch = leadership.leader_epoch;
         if epoch > self.leader_epoch() || matches!(*role, Role::Follower { .. }) {
             // Start the epoch now, not with its first record, so that OffsetForLeaderEpoch can return where the
-            // previous one ended.
+            // previous epoch ended.
             self.log().begin_epoch(epoch)?;
         }
         let isr_config = self.isr_config(lag_max_ms);
@@ -164,11 +164,11 @@ impl Partition {
             }
         };
         self.leader_epoch.store(epoch.0, Ordering::Release);
-        // Apply the effects before unlocking the role: afterwards a move to another log directory may replace the log,
-        // and the new log would not get the updated high watermark.
+        // Update the high watermark before unlocking the role. Once the role is unlocked, a move to another log
+        // directory may replace the log, and the new log would miss the update.
         self.apply_effects(&self.log(), &effects);
         drop(role);
-        // Wake DeleteRecords requests: they no longer wait for brokers that have just been removed from the replicas.
+        // Wake DeleteRecords requests: they may be waiting for a broker that has just been removed from the replicas.
         self.delayed_deletes.wake();
         Ok(())
     }
@@ -237,8 +237,8 @@ impl Partition {
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER; UNKNOWN_LEADER_EPOCH if the follower is not a known replica; and the errors of
-    /// [`Partition::check_epoch`]. A fetch from another epoch must not count as replication progress, because the
-    /// follower may have truncated its log after sending the fetch.
+    /// [`Partition::check_epoch`]. A fetch with a different leader epoch must not count as replication progress,
+    /// because the follower may have truncated its log after sending the fetch.
     pub fn on_follower_fetch(&self, fetch: FollowerFetch, claimed: i32) -> Result<Option<IsrChange>, ErrorCode> {
         let decide = |leader: &mut Leader, now| {
             self.check_epoch(claimed)?;
@@ -323,8 +323,8 @@ impl Partition {
         IsrConfig { min_insync, lag_max_ms }
     }
 
-    /// Calls `handle_event` on the leader state and applies the effects to the log. Returns the ISR change to propose,
-    /// if any; the outer `None` means that this broker is not the leader.
+    /// Calls `handle_event` on the leader state, and passes the result to [`Partition::apply_effects`]. Returns the ISR
+    /// change to propose, if any; the outer `None` means that this broker is not the leader.
     fn decide(
         &self,
         handle_event: impl FnOnce(&mut Leader, Timestamp) -> Result<LeaderEffects, ErrorCode>,
@@ -339,8 +339,8 @@ impl Partition {
     }
 
     /// Updates the high watermark, if it advanced, and wakes the requests that wait for it: fetches of consumers,
-    /// produce requests with acks=all, and coordinators (`Partition.tryCompleteDelayedRequests`). A leader's high
-    /// watermark advances nowhere else.
+    /// produce requests with acks=all, and coordinators (`Partition.tryCompleteDelayedRequests`). This is the only
+    /// function that advances a leader's high watermark.
     fn apply_effects(&self, log: &Log, effects: &LeaderEffects) {
         if let Some(high_watermark) = effects.high_watermark {
             log.set_high_watermark(high_watermark);

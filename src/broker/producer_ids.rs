@@ -57,7 +57,7 @@ impl Node {
         let id = host::task::wait_for_until(deadline, &self.producer_ids.allocation_ended, || {
             let mut blocks = self.producer_ids.blocks.lock();
             let id = blocks.take_id();
-            // Without an id, keep waiting only while an allocation is in flight.
+            // Stop waiting if there is an id, or if no allocation is in flight that could provide one.
             (id.is_some() || blocks.allocating_since.is_none()).then_some(id)
         });
         id.await.flatten().ok_or(ErrorCode::CoordinatorLoadInProgress)

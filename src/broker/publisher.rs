@@ -2,8 +2,8 @@
 //! image to the request handlers (`BrokerMetadataPublisher`).
 //!
 //! The metadata loader provides only its newest image, and does not wait for the broker to apply it. A broker with a
-//! slow disk thus skips images instead of delaying the controllers. The result must therefore not depend on which
-//! images were skipped.
+//! slow disk thus skips images instead of delaying the controllers. The broker's resulting state must therefore not
+//! depend on which images were skipped.
 
 mod configs;
 mod replicas;
@@ -60,7 +60,7 @@ impl Publisher {
 
 impl Node {
     /// Applies the newest image if it is newer than the published one, and retries logs that failed to open. Returns
-    /// false if some still need a retry. Blocks on the disk.
+    /// false if some logs still need a retry. Blocks on the disk.
     pub fn apply_newest_image(&self, newest: &AppliedImage) -> bool {
         let published = self.published();
         let offset = newest.end.0 - 1;
@@ -101,7 +101,7 @@ impl Node {
         }
         self.alter_log_dirs.metadata_watchers.wake();
         if !delta.brokers.is_empty() {
-            // Another broker may be in controlled shutdown, waiting for this one to see the new leaders. Heartbeats
+            // Another broker may be in controlled shutdown, waiting for this broker to see the new leaders. Heartbeats
             // report the published offset, so send a heartbeat right away.
             self.lifecycle.wake();
         }

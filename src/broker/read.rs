@@ -84,7 +84,7 @@ pub struct FetchResult {
     bytes: usize,
     /// Number of bytes that count towards the leader replication throttle.
     throttled: usize,
-    /// True if the response must not wait, because of an error for example.
+    /// True if the response must be sent at once, for example because a partition has an error.
     urgent: bool,
 }
 
@@ -116,8 +116,8 @@ impl FetchResult {
 }
 
 impl Node {
-    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. Gives up with an empty result if the follower
-    /// has opened a new fetch session (`is_replaced`), because it would ignore this response.
+    /// Reads the partitions, waiting up to `max_wait_ms` for `min_bytes`. If the follower has opened a new fetch
+    /// session (`is_replaced`), it will ignore this response, so the wait ends with an empty result.
     pub async fn read_when_ready(
         &self,
         requested: &[FetchPartition],
@@ -211,7 +211,8 @@ impl Node {
 struct ReadContext<'a> {
     params: &'a FetchParams,
     selector: Option<&'a ReplicaSelector<'a>>,
-    /// The fetch if it is parked (waiting for records), and the partition's position in that fetch.
+    /// The parked fetch (one that waits for records) and the partition's position in it; `None` if the fetch is not
+    /// parked.
     delayed: Option<(&'a DelayedFetch, usize)>,
 }
 

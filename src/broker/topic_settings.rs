@@ -28,7 +28,8 @@ impl TopicSettings {
         let overrides = settings(image, &ConfigResource::topic(topic));
         let config = TopicConfig::new(node, &overrides).or_else(|error| {
             // The overrides may come from an Apache Kafka version that accepts values which Ottla rejects. Drop only
-            // the invalid ones: dropping them all would restore the default retention, which could delete records.
+            // the invalid overrides: dropping all of them would restore the default retention, which could delete
+            // records.
             tracing::warn!(topic, %error, "ignoring invalid topic configs; using the broker's defaults for them");
             let mut valid = overrides.clone();
             valid.retain(|name, value| validate_topic_config(name, value).is_ok());

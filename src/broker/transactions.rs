@@ -33,7 +33,8 @@ pub struct TransactionCoordinators {
 pub type PendingTransactionReply = Result<PendingReply<Transactions>, ErrorCode>;
 
 impl TransactionCoordinators {
-    /// Creates an empty set of coordinators. They start when this broker leads partitions of `__transaction_state`.
+    /// Creates an empty set of coordinators. A coordinator starts when this broker becomes the leader of a
+    /// `__transaction_state` partition.
     pub fn new(config: &NodeConfig, node: Weak<Node>) -> Self {
         let runtime = RuntimeConfig {
             compression: Compression::None,

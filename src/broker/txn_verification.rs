@@ -28,8 +28,9 @@ pub struct TransactionalAppend {
 pub type VerificationResults = Vec<Result<TransactionCheck, ErrorCode>>;
 
 impl Node {
-    /// Verifies that the partitions belong to the producer's open transaction, or adds them, depending on the request
-    /// version. Asks the coordinator only about partitions on which the transaction is not open yet.
+    /// Verifies that the partitions belong to the producer's open transaction. If the request uses transaction version
+    /// 2, adds the partitions to the transaction instead. Asks the coordinator only about partitions on which the
+    /// transaction is not open yet.
     pub async fn verify_transaction(&self, context: &Context, append: &TransactionalAppend) -> VerificationResults {
         let adds_partitions = context.lets_leaders_add_partitions();
         if !adds_partitions && !self.config().transactions.partition_verification_enable {
@@ -59,9 +60,10 @@ impl Node {
                 Ok(errors) => errors.get(&entry.0.id).copied(),
             };
             match error {
-                // Get a new verification guard. Any marker invalidates the guard, and the previous transaction's marker
-                // may have arrived during the call to the coordinator. This is safe: if the current transaction had
-                // ended too, its marker would have bumped the producer epoch, so `start` would fail.
+                // Get a new verification guard (the token that the log checks on append). Any marker invalidates the
+                // old guard, and the previous transaction's marker may have arrived during the call to the coordinator.
+                // Using a new guard without asking the coordinator again is safe: if the current transaction had ended
+                // too, its marker would have bumped the producer epoch, so `start` would fail.
                 None if adds_partitions => *result = start(entry),
                 None => {}
                 Some(ErrorCode::ProducerFenced) => *result = Err(ErrorCode::InvalidProducerEpoch),

@@ -17,8 +17,8 @@ pub struct Watchers {
 }
 
 impl Watchers {
-    /// Parks `waiter` until it is dropped; each [`Watchers::wake`] notifies it. Check the awaited condition after
-    /// parking, so that no change is missed.
+    /// Parks `waiter`, so that each [`Watchers::wake`] notifies it. The waiter stays parked until it is dropped or
+    /// removed. Check the awaited condition after parking, so that no change is missed.
     pub fn park(&self, waiter: &Arc<Notify>) {
         let mut parked = self.parked.lock();
         // Purge dropped waiters only when the list is full, to amortize the cost.

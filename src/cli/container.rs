@@ -15,8 +15,8 @@ use crate::{Failure, serve};
 const CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// The default log directories of `apache/kafka` and `cp-kafka`, in that order. If KAFKA_LOG_DIRS is not set, Ottla
-/// uses the first one if it exists, or else the second. In Ottla's image, the first exists only if the user mounts a
-/// volume there.
+/// uses `/tmp/kafka-logs` if that directory exists, and the second directory otherwise. In Ottla's image,
+/// `/tmp/kafka-logs` exists only if the user mounts a volume there.
 const LOG_DIRS: [&str; 2] = ["/tmp/kafka-logs", "/var/lib/kafka/data"];
 
 /// The directory in which Kafka's images expect key stores and the files with their passwords.
@@ -47,7 +47,8 @@ pub fn container(args: &Container, overrides: &[String]) -> Result<(), Failure> 
     let cluster_id = cluster_id.as_deref().unwrap_or(CLUSTER_ID);
     match broker::format(&config, cluster_id, FormatOptions { ignore_formatted: true, ..Default::default() }) {
         Ok(messages) => messages.iter().for_each(|message| tracing::info!("{message}")),
-        // As in Kafka's image, directories that are already formatted keep their cluster id, so only warn.
+        // The directories are already formatted with another cluster id. Keep that id and only warn, as Kafka's image
+        // does.
         Err(error) if matches!(error.downcast_ref(), Some(FormatError::OtherCluster { .. })) => {
             tracing::warn!("CLUSTER_ID has no effect: {error}");
         }

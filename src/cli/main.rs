@@ -14,8 +14,8 @@ use clap::{CommandFactory, Parser};
 
 use args::{Args, Command};
 
-/// Ottla uses jemalloc because it returns memory to the system after one idle second (see `.cargo/config.toml`). The C
-/// library's allocator may hold on to memory after a burst of large requests.
+/// Ottla uses jemalloc, which returns memory to the system after one idle second (see `.cargo/config.toml`). The C
+/// library's allocator, by contrast, may hold on to memory after a burst of large requests.
 #[cfg(unix)]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -77,7 +77,7 @@ pub fn run(config: NodeConfig, on_ready: impl FnOnce()) -> Result<(), Failure> {
 
 /// Starts the node. After SIGTERM or Ctrl-C, waits at most [`STARTUP_GRACE`] for startup to finish.
 async fn start(config: NodeConfig) -> anyhow::Result<broker::Running> {
-    // Subscribe to signals separately from the caller. The caller then sees the signal too, and stops the node if
+    // Use a separate signal subscription, so that the caller receives the signal too. The caller stops the node if
     // startup finishes within the grace period.
     let mut stop = Stop::listen().context("signal handlers cannot be installed")?;
     let mut starting = broker::Running::start(config);

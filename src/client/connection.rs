@@ -10,9 +10,9 @@ use wire::client::{self, ClientRequest, PeerVersions};
 use crate::frames::{RequestSender, ResponseReceiver, open};
 use crate::{ChannelBuilder, Login};
 
-/// A connection to another node. It must be replaced after an I/O error or an invalid response. If a call is cancelled
-/// or reaches its deadline while waiting for the response, the connection stays usable: the next call discards the late
-/// response.
+/// A connection to another node. The connection must be replaced after an I/O error or an invalid response. If a call
+/// is cancelled or reaches its deadline while waiting for the response, the connection stays usable: the next call
+/// discards the late response.
 #[derive(Debug)]
 pub struct Connection {
     requests: RequestSender,
@@ -25,7 +25,7 @@ pub struct Connection {
     client_id: String,
     /// The correlation id of the last request.
     correlation_id: i32,
-    /// The number of outstanding responses, including responses to cancelled calls.
+    /// The number of responses still expected, including responses to cancelled calls.
     expected: usize,
     /// True after an error or a partially written frame.
     is_broken: bool,

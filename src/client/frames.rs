@@ -36,7 +36,7 @@ pub struct ResponseReceiver {
 }
 
 /// Tries the host's addresses in turn until one accepts the connection, then applies the encryption and authentication
-/// of `channel`. `receive_buffer_bytes` of -1 keeps the operating system's default.
+/// of `channel`. If `receive_buffer_bytes` is -1, the operating system's default is used.
 ///
 /// # Errors
 /// Every address refused the connection, or none accepted it before the deadline; the message names the address. Also
@@ -75,8 +75,9 @@ pub async fn open(
         .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, format!("{host}:{port}: connection timed out")))?
 }
 
-/// Tries the addresses in turn. An attempt gets half of the time left until `deadline`, so that one unresponsive
-/// address cannot use it all up. The last attempt has no timeout: the caller must enforce the deadline.
+/// Tries the addresses in turn. Each attempt but the last gets half of the time left until `deadline`, so that one
+/// unresponsive address cannot use up all the time. The last attempt has no timeout: the caller must enforce the
+/// deadline.
 pub(crate) async fn connect_to_any<T, F: Future<Output = io::Result<T>>>(
     mut addresses: Vec<SocketAddr>,
     deadline: Instant,

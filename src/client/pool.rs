@@ -75,8 +75,8 @@ impl Pool {
         response
     }
 
-    /// Takes an idle connection out of the pool, and closes those that have been idle for too long, were closed by the
-    /// peer, or use a stale address of the node.
+    /// Takes an idle connection to `to` out of the pool. First drops all connections that have been idle for too long.
+    /// Also drops the node's connections that the peer has closed or that use an outdated address.
     pub(crate) fn take(&self, to: &Address, now: Instant) -> Option<Connection> {
         let max_idle_ms = MAX_IDLE_TIME.as_secs() * 1_000;
         let mut idle = self.idle.lock();

@@ -41,10 +41,11 @@ impl TokenLogin {
         Self { source, rules, current: Mutex::default(), refreshing: Arc::default() }
     }
 
-    /// Returns a valid token. A cached token is returned at once; if a refresh is due, it runs in the background.
+    /// Returns a token that has not expired. A cached token is returned at once. If that token is due for a refresh,
+    /// the refresh runs in the background.
     ///
     /// # Errors
-    /// No valid token could be retrieved, and the cached token is missing or has expired.
+    /// The cached token is missing or has expired, and no unexpired token could be retrieved.
     pub(crate) async fn token(self: &Arc<Self>) -> io::Result<String> {
         if let Some((token, refresh_at_ms)) = self.cached() {
             if host::clock::now().0 >= refresh_at_ms

@@ -32,8 +32,8 @@ pub fn container_settings(
     let mut settings: Settings = parse_properties(mounted)?.into_iter().collect();
     for (name, value) in variables {
         if let Some(key) = key_of(&name) {
-            // Parse as a properties file, with escapes and line breaks: Kafka's image writes the variables to such a
-            // file.
+            // Kafka's image writes the variables to a properties file. Parse each variable in that format too, so that
+            // escapes and line breaks have the same meaning.
             settings.extend(parse_properties(&format!("{key}={value}"))?);
         }
     }
@@ -72,7 +72,7 @@ fn on_all_interfaces(advertised: &str) -> String {
     advertised.split(',').map(listener).collect::<Vec<_>>().join(",")
 }
 
-/// If `zookeeper.connect` points to this container, replaces it with the settings for a single-voter quorum. This
+/// If `zookeeper.connect` points to this container, replaces that key with the settings for a single-voter quorum. This
 /// supports test libraries that were written for older Kafka images and still configure a local ZooKeeper.
 fn replace_zookeeper(settings: &mut Settings) -> Result<(), ConfigError> {
     let address = settings.remove("zookeeper.connect").unwrap_or_default();

@@ -78,7 +78,7 @@ impl DescribedConfig {
     }
 }
 
-/// The resource to describe, with its own settings.
+/// The resource to describe, with the configs that are set on the resource itself.
 #[derive(Clone, Copy, Debug)]
 pub enum Resource<'a> {
     /// The broker resource of this node: its effective configuration.
@@ -96,8 +96,8 @@ pub enum Resource<'a> {
 /// Returns all configs of a resource, as they apply on this node. The caller removes configs, synonyms and
 /// documentation that were not requested.
 ///
-/// Invalid overrides are shown as written, so that the operator can correct them. They may come from a version of
-/// Apache Kafka with different validation rules.
+/// Invalid overrides are shown as written, so that the operator can correct them. Such overrides may come from a
+/// version of Apache Kafka with different validation rules.
 ///
 /// # Errors
 /// [`ConfigError`] if a value that the resource inherits from the broker is invalid for the resource.
@@ -132,7 +132,7 @@ pub fn describe(node: &NodeConfig, resource: Resource<'_>) -> Result<Vec<Describ
     }
 }
 
-/// Returns the overrides that have a known key and a valid value.
+/// Returns the overrides whose key exists for this resource type and whose value passes that key's validation.
 fn valid_overrides(scope: Scope, own: &Settings) -> Settings {
     let mut valid = own.clone();
     valid.retain(|name, text| key(scope, name).is_some_and(|key| key.parse(text).is_ok()));
@@ -184,8 +184,8 @@ fn entry(key: &'static Key, value: Option<String>, source: ConfigSource, synonym
     }
 }
 
-/// Describes the keys of a scope, in the order of Kafka's hash map. Internal keys are listed only if they are set, and
-/// come first.
+/// Describes the keys of a [`Scope`] (a resource type), in the order of Kafka's hash map. Internal keys are listed only
+/// if they are set, and come first.
 fn listed(
     scope: Scope,
     own: &Settings,

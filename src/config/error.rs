@@ -40,7 +40,8 @@ impl ConfigError {
         Self::Invalid { key: key.to_owned(), value: value.to_string(), why: why.into() }
     }
 
-    /// Returns the message for the log. Omits the "requirement failed:" prefix, which only responses need.
+    /// Returns the message for the log. Omits the "requirement failed:" prefix, which is needed only to match Kafka's
+    /// responses to clients.
     pub fn plain(&self) -> String {
         match self {
             Self::Requirement(text) => text.clone(),

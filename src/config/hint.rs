@@ -29,7 +29,7 @@ const NEWER: &[&str] = &[
 pub enum Hint {
     /// No key is similar.
     None,
-    /// The unknown key may be a misspelling of this one.
+    /// The unknown key may be a misspelling of the given key.
     Similar(&'static str),
     /// A newer version of Apache Kafka has the key.
     Newer,
@@ -43,7 +43,7 @@ pub fn hint(name: &str) -> Hint {
     }
 }
 
-/// Returns the key with the smallest edit distance to `name`, if that is small enough for a misspelling.
+/// Returns the key with the smallest edit distance to `name`, if the distance is small enough to suggest a misspelling.
 fn nearest_key(scope: Scope, name: &str) -> Option<&'static str> {
     let limit = name.chars().count() / 3;
     keys(scope).map(|key| (distance(name, key.name), key.name)).min().filter(|(d, _)| *d <= limit).map(|(_, key)| key)

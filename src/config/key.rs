@@ -54,7 +54,7 @@ impl ConfigType {
 pub enum Default {
     /// There is no default: the key must be set.
     Required,
-    /// Null, which usually means that another key applies.
+    /// The default is null, which usually means that the value of another key is used instead.
     Null,
     /// This value, as written in a properties file.
     Is(&'static str),
@@ -135,7 +135,7 @@ impl Key {
         matches!(self.kind, ConfigType::Password)
     }
 
-    /// Returns whether AlterConfigs on a broker must reject the key.
+    /// Returns whether only a restart can change the key, so that AlterConfigs must reject it for a broker resource.
     pub const fn is_read_only(&self) -> bool {
         matches!(self.update, Update::ReadOnly)
     }

@@ -35,8 +35,8 @@ impl Layers {
     }
 
     /// Merges the layers. If `clamped` is true, dynamic values of `group.*.assignment.interval.ms` are clamped to their
-    /// bounds, as on a running broker. Otherwise they are left unchanged, so that validation can reject those that are
-    /// out of bounds.
+    /// bounds, as on a running broker. Otherwise the values are left unchanged, so that validation can reject any that
+    /// are out of bounds.
     pub(crate) fn effective(&self, clamped: bool) -> Settings {
         let mut all = (*self.file).clone();
         overlay(&mut all, &self.cluster);
@@ -123,8 +123,8 @@ static DYNAMIC_SECURITY: &[&str] = &[
 
 static CLUSTER_LEVEL_LISTENER: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
-/// Validates one dynamic value by the type and validator of its key. Unknown keys, and read-only keys without a
-/// listener prefix, pass unchecked.
+/// Validates one dynamic value by the type and validator of its key. Skips the check for unknown keys, and for
+/// read-only keys that have no listener prefix.
 pub(crate) fn check_dynamic_value(name: &str, value: &str) -> Result<(), ConfigError> {
     match listener_key(name).or_else(|| key(Scope::Broker, name).filter(|key| !key.is_read_only())) {
         Some(key) => key.parse(value).and_then(|_| check_class(name, value)),
@@ -145,7 +145,7 @@ pub(crate) fn usable(settings: &Settings, per_broker: bool) -> (Settings, Vec<St
     (kept.into_iter().collect(), ignored.into_iter().map(|(name, _)| name).collect())
 }
 
-/// The typed values of all keys of a scope, and the settings that they were read from.
+/// The typed values of all keys of a [`Scope`] (a resource type), and the settings that they were read from.
 #[derive(Debug)]
 pub(crate) struct Resolved {
     values: BTreeMap<&'static str, Value>,

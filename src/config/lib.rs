@@ -4,7 +4,7 @@
 //! - The keys and their defaults are declared only in `table/`, one file per subject. [`key()`] looks up a key.
 //! - To read `server.properties`: [`NodeConfig::settings_of`] parses it, [`resolve_providers`] replaces variables such
 //!   as `${env:NAME}`, and [`NodeConfig::from_settings`] validates the result.
-//! - [`lint()`] reports the settings in a file that are unknown, invalid or deprecated, or have no effect.
+//! - [`lint()`] reports a file's unknown, invalid and deprecated settings, and those that have no effect.
 //! - In a container, [`container_settings`] takes the settings from environment variables instead of a file.
 //! - [`NodeConfig::with_dynamic`] returns a copy of the configuration with new dynamic configs.
 //!   [`resolve_dynamic`] replaces the variables in those configs beforehand.

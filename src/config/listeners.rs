@@ -43,7 +43,8 @@ impl Listeners {
 
     /// Returns the security protocol of a listener.
     pub fn protocol(&self, name: &str) -> SecurityProtocol {
-        // The fallback is never used for a configured listener: `Listeners::new` rejects one without a protocol.
+        // The fallback is never used for a configured listener: `Listeners::new` rejects a listener that has no
+        // protocol.
         self.protocols.get(name).copied().unwrap_or(SecurityProtocol::Plaintext)
     }
 
@@ -70,8 +71,8 @@ impl Listeners {
     }
 }
 
-/// Reads `listener.security.protocol.map`. If it is not set and no listener name implies TLS or SASL, controller
-/// listeners default to PLAINTEXT.
+/// Reads `listener.security.protocol.map`. If that key is not set, controller listeners default to PLAINTEXT, provided
+/// that no listener is named `SSL`, `SASL_SSL` or `SASL_PLAINTEXT`.
 fn protocols(r: &Resolved) -> Result<BTreeMap<String, SecurityProtocol>, ConfigError> {
     let mut map = BTreeMap::new();
     for (name, protocol) in csv_map(PROTOCOL_MAP, r.text(PROTOCOL_MAP).unwrap_or_default())? {

@@ -127,9 +127,9 @@ impl NodeConfig {
         Self::from_layers(Layers::of_file(settings), true)
     }
 
-    /// Returns a copy of this configuration with new dynamic configs: the cluster-wide defaults in `cluster`, and this
-    /// node's own in `broker`. A config is ignored if it is read-only, invalid, or in conflict with other configs. The
-    /// names of the ignored configs are returned too.
+    /// Returns a copy of this configuration with new dynamic configs: `cluster` holds the cluster-wide defaults, and
+    /// `broker` holds this node's own configs. A config is ignored if it is read-only, invalid, or in conflict with
+    /// other configs. The names of the ignored configs are returned too.
     ///
     /// # Errors
     /// [`ConfigError`] if the static configuration is invalid by itself.
@@ -206,7 +206,7 @@ impl NodeConfig {
         self.resolved.value(name)
     }
 
-    /// Returns the typed value of a key for a listener: that of `listener.name.LISTENER.KEY`, or else that of `KEY`.
+    /// Returns the typed value of `listener.name.LISTENER.KEY`. If that is not set, returns the value of `KEY`.
     pub fn listener_value(&self, listener: &str, key: &str) -> Option<&Value> {
         self.own_listener_value(listener, key).or_else(|| self.value(key))
     }
@@ -234,7 +234,8 @@ impl NodeConfig {
         unknown.map(|name| (name.clone(), hint(name))).collect()
     }
 
-    /// Returns true if the key is neither Kafka's nor Ottla's, and has no listener or plug-in prefix.
+    /// Returns true if neither Kafka nor Ottla defines the key. Keys with a listener or plug-in prefix never count as
+    /// unknown.
     pub(crate) fn is_unknown(name: &str) -> bool {
         const FREE: &[&str] = &[
             "super.users",
@@ -258,8 +259,8 @@ struct Dynamic<'a> {
     per_broker: bool,
 }
 
-/// Adds `configs` to `layers`, except those that make the configuration invalid. Returns the rejected configs, which it
-/// finds by bisection.
+/// Adds `configs` to `layers`, except those that make the configuration invalid. Finds the offending configs by
+/// bisection, and returns them.
 fn add_consistent<'a>(layers: &mut Layers, configs: &[Dynamic<'a>]) -> Vec<Dynamic<'a>> {
     let mut proposed = layers.clone();
     for config in configs {
@@ -276,7 +277,7 @@ fn add_consistent<'a>(layers: &mut Layers, configs: &[Dynamic<'a>]) -> Vec<Dynam
     configs.chunks(configs.len().div_ceil(2)).flat_map(|half| add_consistent(layers, half)).collect()
 }
 
-/// Returns the address of the metrics listener. If it is unset and the console is enabled, uses the default port.
+/// Returns the address of the metrics listener. If the console is enabled without an address, uses the default port.
 fn metrics_listener(resolved: &Resolved) -> Result<Option<HostPort>, ConfigError> {
     let default = console_enable(resolved)?.then_some(DEFAULT_METRICS_PORT);
     let value = resolved.raw.get(METRICS_LISTENER).map(String::as_str).or(default);

@@ -1,8 +1,8 @@
 //! Parses and formats numbers as Java does. The exact format matters: Kafka's tools print config values, and tests
 //! compare them as text.
 
-/// Formats a number as `Double.toString` does: always with a decimal point, and in scientific notation unless its
-/// magnitude is zero or in `1e-3..1e7`.
+/// Formats a number as `Double.toString` does: always with a decimal point. Zero and magnitudes in `1e-3..1e7` use
+/// plain notation; all others use scientific notation.
 pub fn java_double(n: f64) -> String {
     if n.is_nan() {
         return "NaN".into();

@@ -57,7 +57,8 @@ static GROUP: &[(&str, &str)] = &[
     ("streams.assignment.interval.ms", "group.streams.assignment.interval.ms"),
 ];
 
-/// Broker keys for the same value in different units, by priority. A topic key uses the first one that is set.
+/// Broker keys for the same value in different units, by priority. A topic inherits the first of these broker keys that
+/// is set.
 static FAMILIES: &[&[&str]] = &[
     &["log.roll.ms", "log.roll.hours"],
     &["log.roll.jitter.ms", "log.roll.jitter.hours"],

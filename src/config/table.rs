@@ -59,7 +59,8 @@ static TOPIC: &[&[Key]] = &[topic::ROWS];
 static GROUP: &[&[Key]] = &[group::ROWS];
 static CLIENT_METRICS: &[&[Key]] = &[client_metrics::ROWS];
 
-/// Returns all keys of a scope, in Kafka's order of declaration, except the [`dynamic_only`] keys.
+/// Returns all keys of a [`Scope`] (a resource type), in Kafka's order of declaration, except the [`dynamic_only`]
+/// keys.
 pub fn keys(scope: Scope) -> impl Iterator<Item = &'static Key> {
     let tables: &'static [&'static [Key]] = match scope {
         Scope::Broker => BROKER,

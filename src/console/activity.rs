@@ -1,4 +1,4 @@
-//! The rebalance history of a group, and the clients that write to a topic. Only Ottla's brokers record these.
+//! The rebalance history of a group, and the clients that write to a topic. Apache Kafka's brokers record neither.
 
 use maud::{Markup, html};
 use tools::queries::{self, Cluster, DescribedGroup, DescribedTopic, GroupEvent, TopicProducer};

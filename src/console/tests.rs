@@ -191,8 +191,8 @@ async fn a_live_transaction_with_a_hidden_id_is_not_shown_as_hanging() {
     let (_dir, running, console) = start(&settings).await;
     let mut cluster = console.connect(None).await.ok().unwrap();
     begin_transaction(&mut cluster).await;
-    // Hide the transactional id from the console: once an ACL allows bob to describe the id, all other users are
-    // denied.
+    // Hide the transactional id from the console with an ACL that allows bob to describe it. Once the id has an ACL,
+    // `allow.everyone.if.no.acl.found` no longer applies to it, so all other users are denied.
     let fields = [("principal", "User:bob"), ("operation", "Describe"), ("resource", "transactional-id:payments")];
     assert!(send(&console, "/allow", &fields).await.contains("added"));
     let started = host::clock::monotonic();

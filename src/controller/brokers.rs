@@ -12,8 +12,8 @@
 //! any                 -> Fenced               its session expires, or there is evidence that its process has ended
 //! ```
 //!
-//! A broker in `ShutdownNow` is recorded as fenced. After a controlled shutdown, a broker must register again before it
-//! can be unfenced.
+//! An active broker is one that is neither fenced nor in controlled shutdown. A broker in `ShutdownNow` is recorded as
+//! fenced. After a controlled shutdown, a broker must register again before it can be unfenced.
 
 use std::collections::BTreeSet;
 
@@ -92,7 +92,7 @@ impl Controller {
         match state {
             BrokerState::Fenced if request.want_shut_down => BrokerState::ShutdownNow,
             // Stay fenced: a broker that has begun a controlled shutdown must register again to be unfenced. This
-            // heartbeat does not ask to shut down, so it must be a delayed one from before the shutdown.
+            // heartbeat does not ask to shut down, so it was sent before the shutdown began and has arrived late.
             BrokerState::Fenced if image.brokers.get(&request.broker).is_some_and(|it| it.in_controlled_shutdown) => {
                 state
             }

@@ -86,7 +86,7 @@ impl Controller {
         let current = to_settings(image.config(resource));
         let mut wanted = current.clone();
         // Ignore stored keys that this version does not support. Otherwise every change would fail validation
-        // (`SupportedConfigChecker`). Broker configs need no filtering, because they may contain unknown keys.
+        // (`SupportedConfigChecker`). Broker configs need no filtering, because their validation accepts unknown keys.
         if let Some(scope) = scope(resource.kind).filter(|scope| *scope != Scope::Broker) {
             wanted.retain(|name, _| config::key(scope, name).is_some());
         }
@@ -112,9 +112,9 @@ impl Controller {
             }
             records.push(record);
         }
-        // In Kafka, a broker validates broker configs before it forwards the request. So run `validate` before
-        // `check_record` for brokers, and after it for other resources. A request that fails both checks then gets the
-        // same error as in Kafka.
+        // In Kafka, a broker validates broker configs before it forwards the request. To keep that order, run
+        // `validate` before `check_record` for brokers, and after it for other resources. A request that fails both
+        // checks then gets the same error as in Kafka.
         let is_broker = resource.kind == ResourceType::BROKER;
         if is_broker {
             self.validate(image, resource, &current, &wanted)?;

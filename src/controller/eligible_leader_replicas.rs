@@ -1,8 +1,8 @@
 //! Updates the eligible leader replicas (ELRs, KIP-966) after a change of `min.insync.replicas`.
 //!
 //! A partition keeps its ELR if it has no leader, or if its ISR is smaller than the new `min.insync.replicas`. Such a
-//! partition cannot commit records, so the ELR members miss nothing. Kafka instead clears the ELRs whenever that config
-//! changes, which leaves leaderless partitions in need of an unclean election.
+//! partition cannot commit new records, so the ELR members still have all committed ones. Kafka instead clears the ELRs
+//! whenever that config changes, which leaves leaderless partitions in need of an unclean election.
 
 use metadata::records::{ClearElrRecord, ConfigRecord, PartitionChangeRecord};
 use metadata::{Image, Partition, Record, ResourceType, Topic};
@@ -13,7 +13,8 @@ use crate::configs::MIN_ISR;
 use crate::effective_config::ElectionDefaults;
 
 impl Controller {
-    /// Returns the config records. If they change `min.insync.replicas`, appends records that clear the stale ELRs.
+    /// Returns the config records. If they change `min.insync.replicas`, appends records that clear the stale ELRs:
+    /// those of partitions whose ISR can commit records under the new value.
     pub(crate) fn with_cleared_elr(&mut self, image: &Image, records: Vec<ConfigRecord>) -> Vec<Record> {
         let changes: Vec<_> = records.iter().filter(|it| it.name == MIN_ISR && image.has_elr()).cloned().collect();
         let mut all: Vec<_> = records.into_iter().map(Record::from).collect();
@@ -83,6 +84,7 @@ fn commits_alone(partition: &Partition, min_isr: usize) -> bool {
     partition.leader != NodeId::NONE && partition.isr.len() >= min_isr
 }
 
+/// Returns the record that clears the ELRs of a topic, or of all topics if `topic` is empty.
 fn clear(topic: &str) -> Record {
     ClearElrRecord { topic_name: topic.into(), ..Default::default() }.into()
 }

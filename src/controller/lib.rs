@@ -8,7 +8,7 @@
 //! To drive it:
 //!
 //! 1. When the node becomes the active controller, create a [`Controller`] and a `machine::Shard` over the committed
-//!    image. Heartbeats and sessions are soft state and must not survive a change of the active controller.
+//!    image. Broker sessions are kept only in memory, and must not survive a change of the active controller.
 //! 2. Submit [`Event::Bootstrap`] first. It writes the records of a new cluster, or aborts a metadata transaction that
 //!    an earlier controller left open.
 //! 3. Submit [`Event::Tick`] at once, and again after the `next_tick_ms` of [`Reply::Tick`]. Put ticks and heartbeats

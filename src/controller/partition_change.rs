@@ -158,7 +158,7 @@ impl<'a> PartitionChange<'a> {
     /// has been below `min_isr` ever since they left (KIP-966).
     ///
     /// Kafka keeps brokers in the ELR even after a reassignment has removed them from the partition. Such brokers can
-    /// never be elected, so they are dropped here.
+    /// never be elected, so Ottla drops them from the ELR.
     fn eligible_leader_replicas(&self) -> Vec<NodeId> {
         if self.isr.len() >= self.min_isr {
             return vec![];
@@ -251,7 +251,7 @@ impl<'a> PartitionChange<'a> {
 
 /// Records the last known leader while the partition is leaderless, so that it can be re-elected as a last resort.
 ///
-/// Kafka overwrites the last known leader with -1 when a leaderless partition loses a replica. Ottla does not.
+/// Kafka overwrites the last known leader with -1 when a leaderless partition loses a replica. Ottla keeps it.
 fn update_last_known_leader(record: &mut PartitionChangeRecord, old: &Partition) {
     if record.leader == NodeId::NONE && old.last_known_elr.is_empty() && old.leader != NodeId::NONE {
         record.last_known_elr = Some(vec![old.leader]);

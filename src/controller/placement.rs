@@ -51,7 +51,7 @@ pub(crate) fn has_uncordoned_dir(broker: &RegisterBrokerRecord) -> bool {
 }
 
 /// Returns whether new replicas may be placed on the broker. Fenced brokers qualify. A broker in controlled shutdown
-/// does not, until it has been fenced.
+/// qualifies only once it has been fenced.
 fn is_usable(broker: &RegisterBrokerRecord) -> bool {
     (broker.fenced || !broker.in_controlled_shutdown) && has_uncordoned_dir(broker)
 }

@@ -24,7 +24,7 @@ const FIRST_HEARTBEAT_MS: i64 = 500;
 /// The sessions of brokers.
 pub(crate) struct BrokerSessions {
     timeout_ms: i64,
-    /// The wall-clock time of the latest call to [`BrokerSessions::advance`].
+    /// The time that was passed to the latest call to [`BrokerSessions::advance`].
     wall: Option<Timestamp>,
     elapsed: Elapsed,
     brokers: BTreeMap<NodeId, BrokerSession>,
@@ -34,8 +34,8 @@ pub(crate) struct BrokerSessions {
 #[derive(Clone, Debug)]
 pub(crate) struct BrokerSession {
     pub(crate) epoch: BrokerEpoch,
-    /// The time of the last heartbeat. Until one arrives, this is the time at which this controller first saw the
-    /// broker as unfenced, or `None` if the broker is newly registered.
+    /// The time of the last heartbeat. Before the first heartbeat, it is the time at which this controller first saw
+    /// the broker as unfenced. It is `None` for a newly registered broker.
     last_contact: Option<Elapsed>,
     /// True if the broker has sent a heartbeat to this active controller.
     has_sent_heartbeat: bool,
@@ -84,8 +84,8 @@ impl BrokerSessions {
     /// Advances the clock, drops sessions of earlier incarnations, and starts sessions for unfenced brokers that have
     /// none. Returns the new time.
     ///
-    /// One call advances the clock by at most two check intervals, however far the wall clock jumped. Otherwise a clock
-    /// adjustment or a paused controller would expire the sessions of healthy brokers.
+    /// One call advances the clock by at most two check intervals, however far `now` has jumped. Without this limit, a
+    /// controller that was paused would expire the sessions of healthy brokers.
     pub(crate) fn advance(&mut self, image: &Image, now: Timestamp) -> Elapsed {
         let passed = self.wall.map_or(0, |wall| now.0.saturating_sub(wall.0));
         self.wall = Some(now);
@@ -132,7 +132,8 @@ impl BrokerSessions {
     }
 
     /// Returns whether the broker's process is presumed to have ended, even if its session has not expired: it shut
-    /// down cleanly, connection attempts show that it is gone, or it has missed heartbeats.
+    /// down cleanly, connection attempts show that it is gone, or it has missed heartbeats. The result only decides
+    /// whether a new incarnation may register early; it does not fence the broker.
     pub(crate) fn has_ended(&self, broker: NodeId, heartbeat_ms: i32) -> bool {
         let Some(session) = self.brokers.get(&broker) else { return true };
         let max_silence_ms =

@@ -64,8 +64,9 @@ async fn register(
 
 /// Returns true if the metadata version supports controller registration, or is not known yet.
 ///
-/// Waiting for the version could block forever on a controller that has lost its log: the leader notices the
-/// loss only when it replicates a new record, and an idle cluster writes none until this controller registers.
+/// Registration does not wait for the version, because a controller that has lost its log could wait forever. The
+/// leader notices the loss only when it replicates a new record, and an idle cluster writes none until this controller
+/// registers.
 fn may_register(image: &Image) -> bool {
     image.metadata_version().is_none_or(MetadataVersion::has_controller_registration)
 }

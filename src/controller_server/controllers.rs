@@ -107,8 +107,8 @@ enum Route {
 
 /// Result of forwarding a client's request.
 enum ForwardResult {
-    /// This node's own controller must handle the request, with this context. Either it is the active controller, or
-    /// forwarding failed and it builds the error response.
+    /// This node's own controller must handle the request, with this context. Either this node is the active
+    /// controller, or forwarding failed and the local controller builds the error response.
     Local(Context),
     /// The response, without its length field.
     Response(Bytes),
@@ -182,8 +182,8 @@ impl Controllers {
         self.published.send_if_modified(|before| std::mem::replace(before, end) != end);
     }
 
-    /// Waits up to 15 s for `condition` to hold. It is called with the published end offset: first immediately, then
-    /// each time this broker publishes metadata.
+    /// Waits up to 15 s for `condition` to hold. `condition` is called with the published end offset: first
+    /// immediately, then each time this broker publishes metadata.
     pub async fn until_published(&self, mut condition: impl FnMut(Offset) -> bool) {
         let mut published = self.published.subscribe();
         let _ = host::task::timeout(PUBLISH_TIMEOUT, published.wait_for(|end| condition(*end))).await;

@@ -2,13 +2,14 @@
 //!
 //! A group with members or pending members is a [`ClassicGroup`]: soft state, which is kept only in memory. It holds
 //! more than the group's metadata record in `__consumer_offsets`, which describes only the last generation. An empty
-//! group without pending members exists only as that record.
+//! group without pending members exists only as that record. A pending member has been given an id but has not yet
+//! rejoined with it (KIP-394).
 //!
 //! States and transitions:
 //!
 //! - `Empty` to `PreparingRebalance`: the first member joins.
-//! - `PreparingRebalance` to `CompletingRebalance`: all members have joined, or the rebalance timeout has passed; to
-//!   `Empty` if no member is left.
+//! - `PreparingRebalance` to `CompletingRebalance`: all members have joined, or the rebalance timeout has passed.
+//! - `PreparingRebalance` to `Empty`: no member is left when the join phase ends.
 //! - `CompletingRebalance` to `Stable`: the group leader has sent the assignment with SyncGroup.
 //! - `CompletingRebalance` or `Stable` to `PreparingRebalance`: a member joins, changes, leaves or expires.
 

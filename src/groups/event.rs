@@ -118,8 +118,8 @@ impl ClusterView {
         }
     }
 
-    /// Returns the ids of recently deleted topics. Absence from [`ClusterView::topics`] does not prove that a topic was
-    /// deleted: it may have been created after the view was last updated.
+    /// Returns the ids of recently deleted topics. A topic that is missing from [`ClusterView::topics`] is not
+    /// necessarily deleted: it may have been created after the view was last updated.
     pub(crate) fn deleted_topics(&self) -> impl Iterator<Item = TopicId> {
         self.deleted.iter().copied()
     }

@@ -46,7 +46,8 @@ pub(crate) struct Histories {
     groups: BTreeMap<GroupId, VecDeque<u64>>,
     /// The sequence number of the next event.
     next: u64,
-    /// The sequence number of the first event of the latest [`Decision`], kept so that its events can be reverted.
+    /// The sequence number at which the events of the latest [`Decision`] start. [`Self::revert`] removes the events
+    /// from this number on.
     decision: u64,
     /// The size of all events in bytes.
     bytes: usize,

@@ -1,7 +1,8 @@
 //! Group coordination: membership, assignments and committed offsets (Kafka's `group-coordinator` module).
 //!
 //! [`Groups`] is the coordinator of one partition of `__consumer_offsets`, as a [`Machine`]. It reads no clock and
-//! sends nothing: events go in, records and effects come out. [`machine::Shard`] drives it:
+//! sends nothing: events go in, and records and effects (work for the caller, such as responses to send) come out.
+//! [`machine::Shard`] drives it:
 //!
 //! 1. Load: replay the partition's records into a [`State`], then send [`Event::ClusterView`],
 //!    [`Event::DeleteOrphanedOffsets`] and [`Event::Loaded`], once.
@@ -17,7 +18,7 @@
 //!
 //! Architecture invariant: an event must change each group at most once. Records are applied to the [`State`] only
 //! after the event has been handled, so a second change would not see the first. A change that must be visible within
-//! the same event belongs in soft state: the fields of [`Groups`].
+//! the same event belongs in the fields of [`Groups`]. They are soft state, which is kept only in memory.
 
 mod classic;
 pub mod consumer;
@@ -200,9 +201,10 @@ impl Machine for Groups {
 
     /// Called for records that an earlier coordinator wrote, which may still be uncommitted after loading.
     ///
-    /// Responses never wait for those records to be committed. Otherwise, while the ISR is below
-    /// `min.insync.replicas`, members would lose their partitions and new consumers could not fetch offsets. Losing
-    /// those records is safe: members rejoin, and any offset commits in the records were never acknowledged.
+    /// Responses never wait for those records to be committed. The records cannot be committed while the ISR is below
+    /// `min.insync.replicas`. If responses waited that long, members would lose their partitions and new consumers
+    /// could not fetch offsets. Losing those records is safe: members rejoin, and any offset commits in the records
+    /// were never acknowledged.
     fn record_scope(_: &Record) -> Scope {
         Scope::Independent
     }
@@ -212,9 +214,9 @@ impl Machine for Groups {
     }
 }
 
-/// Returns the scope of an event: its responses wait for uncommitted records in that scope. A group's
-/// members and its offsets are separate scopes, so that heartbeats and joins do not wait for offset commits to
-/// replicate.
+/// Returns the [`Scope`] of an event: the part of the state that it concerns. The event's responses wait until the
+/// records in that scope are committed. A group's members and its offsets are separate scopes, so that heartbeats and
+/// joins do not wait for offset commits to replicate.
 fn scope(event: &Event) -> Scope {
     let request = match event {
         Event::Request { request, .. } => request,

@@ -39,7 +39,7 @@ impl Groups {
         }
     }
 
-    /// Handles ListGroups. Unknown states and types in the filters match no group.
+    /// Handles ListGroups. An unrecognized state or type in a filter matches no group.
     pub(crate) fn list(&self, state: &State, request: &ListGroups) -> Vec<ListedGroup> {
         let ListGroups { states, types } = request;
         let wanted = |group: &ListedGroup| {

@@ -111,7 +111,7 @@ impl Offsets {
     }
 
     /// Ends a producer's transaction. If `commit` is true, each pending offset replaces the group's current offset,
-    /// unless the current one was written later.
+    /// unless the current offset was written after the pending offset.
     pub(crate) fn replay_end_transaction(&mut self, producer: ProducerId, commit: bool) {
         let Some(groups) = self.pending.get(&producer).cloned() else { return };
         self.pending.remove_mut(&producer);

@@ -224,8 +224,8 @@ pub struct MemberIdentity {
 pub struct DescribeGroup {
     /// The group.
     pub group: String,
-    /// True if the client expects GROUP_ID_NOT_FOUND for an unknown group (v6 and later). Older clients receive no
-    /// error and see the group as `Dead`.
+    /// True if the client expects GROUP_ID_NOT_FOUND for a group that does not exist (v6 and later). Older clients
+    /// receive no error and see the group as `Dead`.
     pub knows_missing_groups: bool,
 }
 

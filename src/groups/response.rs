@@ -37,7 +37,7 @@ pub enum Response {
     ConsumerGroupHeartbeat(Result<ConsumerGroupHeartbeatResult, ApiError>),
     /// The group's state and members, or an error.
     ConsumerGroupDescribe(Result<DescribedConsumerGroup, ApiError>),
-    /// The latest events of the group, oldest first.
+    /// The group's rebalance history: its most recent events, oldest first.
     GroupHistory(Vec<GroupEvent>),
 }
 
@@ -52,8 +52,8 @@ pub struct JoinGroupResult {
     pub generation: i32,
     /// The protocol type of the group.
     pub protocol_type: Option<String>,
-    /// The selected protocol. On an error, it may be an empty string or `None`. Clients that do not support null
-    /// receive `None` as an empty string.
+    /// The selected protocol. On an error, it may be an empty string or `None`. For clients that do not support null,
+    /// `None` is sent as an empty string.
     pub protocol_name: Option<String>,
     /// The member id of the group leader.
     pub leader: String,

@@ -33,8 +33,8 @@ impl Groups {
 
     fn revert_group(&mut self, state: &State, at: EventContext, group: &str, out: &mut Decision) {
         let saved = state.groups.get_key_value(group);
-        // If the rejected record held the group leader's assignment, rebalance instead of reverting: the members
-        // already know the new generation.
+        // If the rejected record held the group leader's assignment, start another rebalance. The group cannot go back
+        // to its saved generation, because the members already know the new one.
         let generation = self
             .classic_group(group)
             .filter(|classic| classic.state == GroupState::Stable)

@@ -52,7 +52,7 @@ pub struct MigrationPolicy {
 }
 
 impl MigrationPolicy {
-    /// Parses the name of a policy, ignoring case. Anything unknown is `disabled`.
+    /// Parses the name of a policy, ignoring case. An unrecognized name counts as `disabled`.
     pub fn parse(name: &str) -> Self {
         let is = |policy: &str| name.eq_ignore_ascii_case(policy);
         let both = is("bidirectional");

@@ -63,9 +63,10 @@ impl State {
         }
     }
 
-    /// Applies a record of a consumer group. Unless it is a tombstone, the record creates the group if it is missing,
-    /// replacing any classic group with the same id. This matters after compaction: a group's offset commits may then
-    /// precede its other records, and replaying the commits creates a simple (classic) group.
+    /// Applies a record of a consumer group. If the consumer group does not exist yet, any record other than a
+    /// tombstone creates it, and replaces a classic group with the same id. Such a classic group can result from
+    /// compaction, which may leave a group's offset commits before its other records. Replaying those commits creates a
+    /// simple (classic) group.
     fn replay_consumer(&mut self, record: &Record) {
         let Some((id, tombstone)) = ConsumerGroup::of(record) else { return };
         if matches!(self.groups.get(id), Some(Group::Consumer(_))) {

@@ -84,7 +84,8 @@ impl Clocks {
         let (wall, uptime) = (self.wall(), self.uptime());
         let before = *reading.get_or_insert(SteadyReading { steady: wall, uptime });
         let advanced = before.advanced(wall, uptime);
-        // Keep the previous reading until 10 ms have passed: for shorter intervals the 10% correction rounds to 0 ms.
+        // Store a new reading only after 10 ms. For a shorter interval, the 10% correction rounds to 0 ms, so frequent
+        // reads would keep the steady clock from ever catching up.
         if advanced.uptime.ms_since(before.uptime) >= 10 {
             *reading = Some(advanced);
         }

@@ -124,7 +124,7 @@ pub fn sleep_until(deadline: Instant) -> Sleep {
 }
 
 /// Waits for a future until a deadline. If the deadline has already passed, the call fails even if the future is ready.
-/// Otherwise, a constant stream of events could keep an event loop running past its deadline.
+/// Without this rule, a constant stream of events could keep an event loop running past its deadline.
 pub async fn timeout_at<F: Future>(deadline: Instant, future: F) -> Result<F::Output, Elapsed> {
     if monotonic() >= deadline {
         return tokio::time::timeout_at(deadline.0, std::future::pending()).await;

@@ -67,8 +67,8 @@ impl ServerStep {
             Self::Start => Context::accept(login)?,
             Self::Context(context) => context,
             Self::Layer(mut context) => {
-                // Check only the chosen layer. An authorization id may follow, but is ignored, as in Kafka: the
-                // principal comes from the ticket.
+                // Check only the chosen layer. The client may append an authorization id to its choice. As in Kafka,
+                // that id is ignored: the principal comes from the ticket.
                 if !has_no_layer(&context.unwrap(token)?) {
                     return Err(KerberosError("the client chose an unsupported SASL security layer".to_owned()));
                 }

@@ -1,8 +1,8 @@
 //! Replicated state machines: the framework shared by all coordinators and the controller.
 //!
-//! A [`Machine`] handles events: it returns records and effects, and its state changes only by replaying records.
-//! A [`Shard`] drives one machine on the leader of its log; `shard.rs` describes the order in which to call its
-//! methods. [`transcript`] is the test kit.
+//! A [`Machine`] handles an event by returning records to write and effects (work for the caller, such as responses to
+//! send). Its state changes only by replaying records. A [`Shard`] drives one machine on the leader of its log;
+//! `shard.rs` describes the order in which to call its methods. [`transcript`] holds helpers for testing a machine.
 //!
 //! Architecture invariant: nothing in this crate, nor in a crate that implements [`Machine`], reads a clock, draws a
 //! random number, spawns a task or touches a socket.
@@ -37,8 +37,8 @@ pub trait Machine {
     /// Reverts soft state after the log rejected records of the last decision.
     ///
     /// `rejected` holds the records that were not appended, and `state` is the state without them. If a timer triggered
-    /// those records, re-arm it. If reverting removes any parked requests, return their responses. The caller turns
-    /// them into errors, as it does with the decision's own responses.
+    /// those records, re-arm the timer. If reverting removes any parked requests, return their responses. The caller
+    /// turns these responses into errors, as it does with the decision's own responses.
     fn on_append_rejected(
         &mut self,
         state: &Self::State,

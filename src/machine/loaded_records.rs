@@ -10,7 +10,7 @@ use crate::Scope;
 /// they can still be lost if the leader fails before they are committed.
 #[derive(Default)]
 pub(crate) struct LoadedRecords {
-    /// The parts of the state that the records changed; empty once all are committed.
+    /// The parts of the state that the records changed; empty once all the records are committed.
     scopes: BTreeSet<Scope>,
     /// The offset after the last loaded record.
     end: Offset,

@@ -4,8 +4,8 @@
 //! 1. [`Shard::new`] starts with an empty log; [`Shard::resume`] starts with the state loaded from an existing log,
 //!    and [`Shard::restore`] switches an existing shard to such a state. Then call [`Shard::with_uncommitted`] if
 //!    some loaded records may be uncommitted.
-//! 2. [`Shard::on_event_written`] passes an event to the machine, and appends the records that it decides to write.
-//!    The call returns the effects whose dependencies are committed, and parks the others.
+//! 2. [`Shard::on_event_written`] passes an event to the machine, and appends the records that the machine returns. The
+//!    call returns the effects whose dependencies are committed, and parks the others.
 //! 3. [`Shard::on_committed`] returns parked effects when the high watermark advances. [`Shard::on_timeout`] returns
 //!    responses that were parked for too long.
 //! 4. [`Shard::on_resigned`] returns all parked effects when leadership is lost.
@@ -99,8 +99,8 @@ impl<M: Machine> Shard<M> {
     /// above the high watermark ([`Machine::record_scope`]). Effects that depend on those parts wait until all loaded
     /// records are committed.
     ///
-    /// Queries do not wait, and see all loaded records. A new leader's high watermark can lag, so hiding the records
-    /// above it could hide changes that the previous leader already acknowledged to clients.
+    /// Queries ([`Machine::is_query`]) do not wait, and see all loaded records. A new leader's high watermark can lag,
+    /// so the records above it may include changes that the previous leader already acknowledged to clients.
     #[must_use]
     pub fn with_uncommitted(mut self, high_watermark: Offset, scopes: BTreeSet<Scope>) -> Self {
         self.high_watermark = high_watermark.min(self.next);
@@ -112,8 +112,8 @@ impl<M: Machine> Shard<M> {
     /// Replaces the state with `state`, the result of replaying the log up to `next`. Use it to catch up with records
     /// written by an earlier leader (possibly this node).
     ///
-    /// Takes the fully replayed state rather than records: the current state may share data with its clones, so
-    /// replaying into it could force a copy.
+    /// The shard does not replay the records itself. Its current state may share data with its clones, so replaying
+    /// into that state could force a copy.
     pub fn restore(&mut self, state: M::State, next: Offset) {
         debug_assert!(
             self.uncommitted.is_empty() && next >= self.next,
@@ -142,8 +142,8 @@ impl<M: Machine> Shard<M> {
 
     /// Lets the machine decide, and appends its records with `write`, which returns the new high watermark.
     ///
-    /// Unlike [`Shard::on_event`], keeps no clone of the old state if the records are committed at once. A state
-    /// that has no other clones is then changed in place.
+    /// Unlike [`Shard::on_event`], keeps no clone of the old state if the records are committed at once. In that case,
+    /// the state is changed in place, provided that no other clone of it exists.
     ///
     /// # Errors
     /// Returns the error of `write`, with the effects that fail because of it.
@@ -192,8 +192,9 @@ impl<M: Machine> Shard<M> {
         EventContext { now: steady, wall, next: self.next }
     }
 
-    /// Lets the machine decide. Returns `Ok` if there are records to append. Otherwise returns `Err` with the effects
-    /// that can be released now. Effects that depend on uncommitted records are parked instead.
+    /// Lets the machine decide. Returns `Ok` if there are records to append. `Err` is not a failure: it means that
+    /// there are no records, and holds the effects that can be released now. Effects that depend on uncommitted records
+    /// are parked instead.
     fn decide(&mut self, at: EventContext, event: M::Event) -> Result<Outcome<M>, Effects<M>> {
         let is_query = M::is_query(&event);
         let state = match self.uncommitted.front() {

@@ -1,6 +1,6 @@
-//! The test kit: writes the inputs and outputs of a state machine as text for `expect-test`.
+//! A test helper that writes the inputs and outputs of a state machine as text for `expect-test`.
 //!
-//! Lines begin with `>` for an event, `+` for a record and `<` for an effect.
+//! Lines begin with `>` for an event, `+` for a record and `<` for an effect, such as a response.
 
 use std::fmt::Debug;
 

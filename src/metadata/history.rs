@@ -1,9 +1,10 @@
 //! Recent leader, ISR and broker changes, with their causes.
 //!
-//! Call [`History::replay`] with each record before [`crate::Image::replay`], and [`History::end_batch`] after each batch
-//! of the metadata log. Causes are determined per batch, because the cause often comes last: the record that fences a
-//! broker follows the resulting partition changes. Within a batch, partition changes with the same cause form one
-//! [`Change`]. A broker failure is therefore a single entry, no matter how many partitions it affects.
+//! Call [`History::replay`] with each record before [`crate::Image::replay`], and [`History::end_batch`] after each
+//! batch of the metadata log. Causes are determined at the end of each batch, because the record that reveals a cause
+//! often comes last. For example, the record that fences a broker follows the partition changes that the fencing
+//! causes. Within a batch, partition changes with the same cause form one [`Change`]. A broker failure is therefore a
+//! single entry, no matter how many partitions it affects.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -17,7 +17,7 @@ pub enum RecordError {
     /// The frame version is not 1.
     #[error("unsupported metadata record frame version {0}; only version 1 is supported")]
     Frame(u32),
-    /// The type is unknown.
+    /// The record type is not one that this release knows.
     #[error("unknown metadata record type {0}: the metadata log was written by a newer version")]
     Key(u32),
     /// The body is malformed, or of a newer version.

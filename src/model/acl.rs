@@ -164,8 +164,9 @@ impl ResourceType {
 
 /// An ACL (`StandardAcl`).
 ///
-/// ACLs sort as in Apache Kafka's authorizer: by resource type, then by resource name *descending*. A forward scan from
-/// a resource's name therefore reaches the ACLs for its prefixes, longest prefix first.
+/// ACLs sort as in Apache Kafka's authorizer: by resource type, then by resource name *descending*. In descending
+/// order, a name comes before all its prefixes. A forward scan from a resource's name therefore reaches the ACLs for
+/// its prefixes, longest prefix first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acl {
     /// The type of the resources.

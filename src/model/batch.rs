@@ -2,7 +2,7 @@
 //!
 //! To read: [`Batches`] iterates over the batches in a buffer, and [`Batch`] returns the header fields. Read the
 //! records all at once with [`payload`], or one at a time with [`for_each_record`]. [`for_each_partial_record`]
-//! validates them without copying keys and values. To write: [`BatchBuilder`].
+//! validates the records without copying their keys and values. To write: [`BatchBuilder`].
 
 mod builder;
 pub mod compression;

@@ -10,7 +10,7 @@ use crate::PartitionIndex;
 /// The name of the metadata topic (KIP-500).
 pub const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// The name of a topic; cheap to clone. It may be invalid: see [`TopicName::check`].
+/// The name of a topic; cheap to clone. The type does not guarantee a legal name: see [`TopicName::check`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicName(Arc<str>);
 

@@ -13,8 +13,8 @@ pub enum TransactionCheck {
     EpochOnly,
     /// The transaction must be open on the partition.
     Ongoing,
-    /// The transaction must be open on the partition, or this verification must still be valid. Writing a marker for
-    /// the producer invalidates the verification.
+    /// The batch passes if the verification with this guard still holds, or if the transaction is already open on the
+    /// partition. Writing a marker for the producer cancels the verification.
     Verified(VerificationGuard),
     /// The batch is a marker of transaction version 2, so it carries the bumped epoch that the producer's next
     /// transaction uses. If a transaction with that epoch is already open, the marker is late and is rejected.

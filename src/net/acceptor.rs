@@ -33,8 +33,8 @@ const QUEUE_FACTOR: usize = 10;
 struct PendingConnections {
     /// The number of handshakes in progress.
     started: usize,
-    /// Connections that wait for a handshake slot, with their arrival times. They wait here rather than in the
-    /// listener's backlog, where they would hold up clients from other addresses.
+    /// Connections that wait for a handshake slot, with their arrival times. If they were left in the listener's
+    /// backlog, they would hold up clients from other addresses.
     queued: VecDeque<(Stream, Instant)>,
 }
 
@@ -46,8 +46,8 @@ pub(crate) struct Acceptor {
     is_evictable: bool,
     listener: Listener,
     channel_builder: ChannelBuilder,
-    /// Two kinds of tasks. A handshake returns the client's address and, on success, the connection. A task that delays
-    /// closing a rejected connection returns `None`.
+    /// The tasks that occupy handshake slots. A handshake task returns the client's address and, on success, the
+    /// connection. The other tasks only delay closing a rejected connection, and return `None`.
     handshakes: JoinSet<Option<(IpAddr, Option<Transport>)>>,
     pending: BTreeMap<IpAddr, PendingConnections>,
     /// The time until which accepting is paused by the connection rate limit.
@@ -123,8 +123,8 @@ impl Acceptor {
             Admission::Serve(pause) => self.paused_until = (!pause.is_zero()).then(|| monotonic().plus(pause)),
             Admission::Reject(delay) => {
                 tracing::debug!(listener = %self.name, %ip, "connection rejected: connection_creation_rate is exceeded");
-                // Delay the close, or the client would reconnect at once. The delay occupies a handshake slot, so skip
-                // it if slots are scarce.
+                // Delay the close, so that the client does not reconnect at once. The delay occupies a handshake slot,
+                // so close immediately if slots are scarce.
                 if self.handshakes.len() < limits.max_handshakes / 2 {
                     self.handshakes.spawn(async move {
                         host::task::sleep(delay).await;

@@ -66,8 +66,9 @@ impl Activity {
         }
     }
 
-    /// Pauses the rate measurement while the frame waits for memory rather than for the client. Returns the elapsed
-    /// milliseconds of the window, to be passed to [`Self::resume`]; `None` if no frame is incomplete.
+    /// Pauses the rate measurement while the reader waits for the server (for memory, for example), not for the client.
+    /// Returns the elapsed milliseconds of the window, to be passed to [`Self::resume`]; `None` if no frame is being
+    /// timed.
     pub(crate) fn pause(&self, now: u64) -> Option<u64> {
         let since = self.frame_since.swap(0, Relaxed);
         (since != 0).then(|| now.saturating_sub(since))

@@ -15,7 +15,7 @@ pub struct Frame {
     /// Header and body. A small frame shares its read buffer with the frames received just before and after it.
     pub bytes: Bytes,
     /// Accounts for these bytes in the `MemoryPool`. Drop the permit together with the bytes, not before. For a large
-    /// frame this permit is empty, because `bytes` owns the real one.
+    /// frame this permit is empty: the buffer behind `bytes` holds its own permit.
     pub permit: Permit,
 }
 

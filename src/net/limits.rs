@@ -55,8 +55,8 @@ pub struct Limits {
     pub connection_creation_rate_per_ip: Arc<quotas::Limits>,
     /// The sampling window over which connection creation rates are measured.
     pub connection_rate_window: quotas::Window,
-    /// Soft limit on concurrent TLS handshakes per listener. Once it is reached, a new connection is queued unless its
-    /// address is using less than 1% of the limit. At twice the limit, the listener stops accepting connections until a
+    /// Soft limit on concurrent TLS handshakes per listener. At this limit, new connections are queued, except that
+    /// each address may still use 1% of the limit. At twice the limit, the listener stops accepting connections until a
     /// handshake ends.
     pub max_handshakes: usize,
     /// Maximum duration of a handshake. Cut to a tenth for handshakes that begin while more than half of
@@ -64,8 +64,8 @@ pub struct Limits {
     pub handshake_ms: u64,
     /// Time that a client has to authenticate after connecting to a SASL listener.
     pub login_ms: u64,
-    /// `connections.max.idle.ms`: a connection with no transfer in either direction for this long is closed, unless it
-    /// waits for a response. A negative value disables this.
+    /// `connections.max.idle.ms`: a connection is closed after this long without a transfer in either direction, unless
+    /// the client is waiting for a response. A negative value disables the timeout.
     pub connections_max_idle_ms: i64,
     /// Maximum number of requests in flight on one connection.
     pub requests_in_flight: usize,

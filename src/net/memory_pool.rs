@@ -9,8 +9,8 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 /// A memory budget that all connections share.
 ///
 /// Memory for a request frame is allocated as its bytes arrive, so partly read frames could fill the pool and deadlock.
-/// To prevent that, one frame at a time may exceed the limit until its request is handled: some frame always makes
-/// progress.
+/// To prevent that, one frame at a time may exceed the limit, so that at least one frame can always be completed. The
+/// frame keeps this right until its request is handled.
 #[derive(Debug)]
 pub(crate) struct MemoryPool {
     limit: u64,

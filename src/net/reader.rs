@@ -72,9 +72,9 @@ impl<S: Service> Reader<S> {
     /// Reads until the end of the connection.
     pub(crate) async fn run(mut self) {
         loop {
-            // Yield if the task has used up tokio's cooperative scheduling budget. Otherwise reads would return
-            // `Pending` even though data has arrived. `fill` would mistake that for an empty socket and return, and
-            // since the socket is still readable, this loop would spin forever.
+            // Yield if the task has used up tokio's cooperative scheduling budget. Without budget, reads return
+            // `Pending` even though data has arrived. If the task did not yield, `fill` would mistake that for an empty
+            // socket and return. The socket would still be readable, so this loop would spin forever.
             host::task::consume_budget().await;
             // Let an idle connection wait here, where it holds no memory for a buffer or a handler's future.
             if self.buffer.is_empty() {
@@ -152,7 +152,7 @@ impl<S: Service> Reader<S> {
         }
     }
 
-    /// Reads once into the read buffer. Returns without waiting if nothing has arrived and no frame is incomplete.
+    /// Reads once into the read buffer. Waits for bytes only if the buffer holds an incomplete frame.
     async fn fill(&mut self) -> Step {
         let received = self.buffer.len();
         if received == 0 {
@@ -340,7 +340,7 @@ async fn wait_while_muted(shared: &Shared, read: &ReadHalf) {
     }
 }
 
-/// Awaits `event`. Returns `Break` if the connection stops taking requests first.
+/// Awaits `event`. Returns `Break` if the connection stops taking requests before `event` completes.
 async fn unless_stopped(shared: &Shared, event: impl Future<Output = ()>) -> Step {
     let mut event = pin!(event);
     poll_fn(|cx| {

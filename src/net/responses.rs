@@ -209,7 +209,8 @@ impl ResponseQueue {
                         state.entries.push_front(entry);
                         break;
                     }
-                    // The handler panicked. Close the connection, or a later response would take this one's place.
+                    // The handler panicked. Close the connection, so that the client does not take a later response for
+                    // the missing one.
                     Poll::Ready(Err(_)) => (Response::Close, None),
                     Poll::Ready(Ok((response, timer))) => {
                         let bytes = in_memory(&response);

@@ -39,7 +39,7 @@ pub struct BoundListeners {
     limits: SharedLimits,
 }
 
-/// A running server. Dropping it stops accepting, but leaves open connections alone.
+/// A running server. Once it is dropped, no new connections are accepted, but existing ones stay open.
 pub struct Server {
     registry: Arc<Registry>,
     accepting: JoinSet<()>,

@@ -18,8 +18,9 @@ pub trait Service: Send + Sync + 'static {
     /// Returns the state of a new connection. Called after the connection is accepted and passes the limit checks.
     fn connected(&self, peer: PeerInfo) -> Self::Connection;
 
-    /// While the client is authenticating, returns the maximum size of its next request in bytes; otherwise `None`.
-    /// Until this first returns `None`, the authentication deadline ([`crate::Limits::login_ms`]) applies too.
+    /// While the client is authenticating, returns the maximum size of its next request in bytes; otherwise `None`. The
+    /// authentication deadline ([`crate::Limits::login_ms`]) applies until this method returns `None` for the first
+    /// time.
     fn request_max_bytes(&self, _connection: &Self::Connection) -> Option<i32> {
         None
     }

@@ -22,7 +22,7 @@ impl Timer {
         Self { slot, arrived, started, handled, response_ready: handled }
     }
 
-    /// Records that a delayed response has become ready, which ends its remote time.
+    /// Records that a delayed response has become ready, which ends the request's `RemoteTimeMs`.
     pub(crate) fn on_response_ready(&mut self) {
         self.response_ready = monotonic();
     }

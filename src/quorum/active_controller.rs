@@ -1,8 +1,9 @@
 //! The active controller, for one leader epoch: processes events against an image that includes its own uncommitted
 //! proposals (`QuorumController`).
 //!
-//! [`ActiveController::decide`] returns proposals. The event loop writes each to openraft and passes its future to
-//! [`ActiveController::proposed`]; [`ActiveController::next_commit`] waits for them in order and sends the replies.
+//! A *proposal* holds the record batches of one Raft entry. [`ActiveController::decide`] returns proposals. The event
+//! loop submits each to openraft, and passes the resulting future to [`ActiveController::proposed`].
+//! [`ActiveController::next_commit`] waits for these futures in order, and sends the replies.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -87,7 +88,8 @@ impl ActiveController {
             let to = Token(self.next_token);
             self.next_token += 1;
             self.pending.insert(to.0, reply);
-            // Read the metadata version first: the event may change it, but its records are encoded at the old one.
+            // Read the metadata version first: the event may change the version, but the event's records are encoded at
+            // the old version.
             let version = self.shard.latest().metadata_version().unwrap_or(MetadataVersion::LATEST);
             let step = self.shard.on_event(now, Request { to, event });
             self.respond(step.effects);

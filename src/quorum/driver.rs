@@ -4,7 +4,8 @@
 //! A *follower* becomes the *leader* when openraft elects it, and the *active controller* once the first records of its
 //! epoch are committed. It stops being active (*resigns*) when the term or the leader changes, or when a proposal
 //! fails. If it is still the leader, it then becomes active again, starting from the committed state. An active
-//! controller that cannot reach a majority keeps its state, but rejects events.
+//! controller that cannot reach a majority keeps its state, but rejects events. (openraft's *term* is the same number
+//! as Kafka's leader *epoch*.)
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,8 +84,8 @@ impl Driver {
         loop {
             let raft_state = metrics.borrow_and_update().clone();
             self.on_metrics(&raft_state).await?;
-            // Take events only while the controller has capacity. Without a majority, no proposal completes to free
-            // capacity, so take the events regardless and reject them.
+            // Take events only while the controller has capacity. The exception is a leader without a majority: its
+            // proposals cannot be committed, so no capacity becomes free. It takes the events anyway, to reject them.
             let takes_events = !self.status.borrow().majority
                 || self.active_controller.as_ref().is_none_or(ActiveController::has_capacity);
             let mut events = Vec::new();
@@ -139,7 +140,8 @@ impl Driver {
             status.epoch = epoch;
             status.leader = leader.filter(|_| status.majority || !leads);
         });
-        // Become active only once an entry of this term is applied: by then, all entries of earlier terms are too.
+        // Become active only once an entry of this term is applied, which implies that all entries of earlier terms are
+        // applied too.
         if leads
             && self.active_controller.is_none()
             && raft_state.last_applied.is_some_and(|id| raft::term(&id) == raft_state.current_term)
@@ -150,7 +152,7 @@ impl Driver {
     }
 
     /// Takes the next step towards making this node the active controller. The first call in a term proposes the
-    /// activation records. A later call starts the controller, once they are committed and published.
+    /// activation records. A later call starts the controller, once those records are committed and published.
     async fn become_active(&mut self, epoch: model::LeaderEpoch, term: u64) -> Result<(), String> {
         let position = { self.state_machine.lock().mark().position };
         if position.epoch == epoch && position.end != self.status.borrow().end {
@@ -227,8 +229,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Updates the majority flag (Kafka's check quorum): a leader that does not hear from a majority of the voters may
-    /// have been replaced.
+    /// Updates [`Status::majority`]; Kafka calls this "check quorum". A leader that does not hear from a majority of
+    /// the voters may have been replaced.
     fn check_quorum(&mut self) {
         if !self.leads {
             self.update_status(|status| status.majority = true);

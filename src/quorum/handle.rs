@@ -30,9 +30,9 @@ const QUEUE: usize = 1024;
 ///
 /// [`Quorum::start`] opens the metadata log and joins the quorum. [`Quorum::submit`] processes an event on the active
 /// controller, and returns once its records are committed. [`Quorum::watch`] provides the latest metadata image, and
-/// [`Quorum::watch_status`] provides the leader and the epoch. The listener passes messages from other voters to
-/// [`Quorum::serve`]. [`Quorum::shutdown`] stops the voter gracefully; dropping the handle also stops it, but does not
-/// wait.
+/// [`Quorum::watch_status`] provides the leader and the epoch. The controller listener passes messages from other
+/// voters to [`Quorum::serve`]. [`Quorum::shutdown`] stops the voter gracefully; dropping the handle also stops it, but
+/// does not wait.
 pub struct Quorum {
     node: NodeId,
     submissions: mpsc::Sender<Submission>,
@@ -80,7 +80,8 @@ pub struct Status {
     pub active: bool,
     /// False on a leader that has lost contact with a majority of the voters: nothing can be committed.
     pub majority: bool,
-    /// The reason why this node's metadata log failed, if it did. The node should exit then, as Apache Kafka does.
+    /// The reason why this node's metadata log failed, if it did. After a failure the node should exit, as Apache Kafka
+    /// does.
     pub failure: Option<Arc<str>>,
 }
 
@@ -342,7 +343,7 @@ async fn run_voter(
             timers.spawn(async move { for_elections.election_timer.run(&for_elections.raft).await });
             timers.spawn(async move { for_heartbeats.heartbeats.run(&for_heartbeats.raft).await });
         }
-        // Poll the timers first, so that a panic in one stops the node even if the voter restarts at the same time.
+        // Poll the timers first, so that a timer's panic stops the node even if the voter restarts at the same time.
         let ended = tokio::select! {
             biased;
             reason = failed(&mut timers) => Err(reason),

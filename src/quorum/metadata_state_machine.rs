@@ -343,7 +343,8 @@ impl MetadataSnapshot {
         Ok(len)
     }
 
-    /// Writes an unconfirmed snapshot to `path`, which must not be the path of a regular snapshot.
+    /// Writes a snapshot of an unconfirmed log to `path`, to be sent to other voters. `path` must not be the path of a
+    /// regular snapshot, because regular snapshots count as committed.
     fn write_offer(&self, path: &Path, now: Timestamp) -> io::Result<u64> {
         let times = (self.last_contained, now);
         snapshot::write_file(path, self.id().epoch, times, &self.kraft_state, self.encode()?)

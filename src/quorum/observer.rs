@@ -147,7 +147,7 @@ impl Observer {
     }
 
     /// Returns the leader named in the latest fetch response, and the end offset of the applied records.
-    /// [`Status::active`] is always false. The leader is unknown before the first response, and after fetches have
+    /// [`Status::active`] is always false. The leader is `None` before the first response, and after fetches have
     /// failed for a while.
     pub fn status(&self) -> Status {
         self.status.borrow().clone()

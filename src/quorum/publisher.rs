@@ -1,5 +1,5 @@
-//! Publishes metadata images. A single listener (`MetadataPublisher`) receives every image, in order. Any number of
-//! watchers see only the latest one.
+//! Publishes metadata images. A single callback, the *listener* (Kafka's `MetadataPublisher`), receives every image, in
+//! order. Any number of watchers see only the latest one.
 
 use std::sync::Arc;
 

@@ -35,7 +35,7 @@ pub struct MetadataFetch {
     pub fetched: Fetched,
     /// The log start offset.
     pub log_start: Offset,
-    /// The high watermark; only records below it are returned.
+    /// The high watermark. [`Quorum::fetch`] returns only records below it.
     pub high_watermark: Offset,
 }
 

@@ -138,7 +138,8 @@ pub(crate) struct LoadedVoter {
 pub(crate) struct Replayed {
     pub(crate) image: Image,
     pub(crate) kraft_state: KraftState,
-    /// Offset of the VotersRecord; -1 if `ottla format` wrote it.
+    /// Offset of the latest VotersRecord; -1 if none was ever written to the log. If the voters were loaded from a
+    /// snapshot, this is the snapshot's last offset.
     pub(crate) voters_offset: Offset,
     pub(crate) bytes: u64,
     pub(crate) last_timestamp: Timestamp,
@@ -226,8 +227,8 @@ pub(crate) fn check_dir(dir: &Path, node: NodeId) -> Result<(MetaProperties, Pat
 }
 
 /// Reconciles the journal with the metadata log. Returns the journal, and the mark (Raft log id and metadata log
-/// position) of the last entry whose records are all in the metadata log. Truncates the records of a partly written
-/// entry from that log.
+/// position) of the last entry whose records are all in the metadata log. If that log has only some of an entry's
+/// records, they are truncated.
 ///
 /// A missing journal, or a log with a newer epoch than the journal, means that Apache Kafka wrote to the log last. In
 /// that case a new journal starts at the log's end. The log is then unconfirmed: its tail may not be committed.
@@ -298,7 +299,7 @@ fn reconcile(
     Ok((journal, mark))
 }
 
-/// Returns true if this node is the only voter: then its whole log is committed.
+/// Returns true if this node is the only voter, in which case its whole log is committed.
 fn is_only_voter(
     config: &QuorumConfig,
     dir: &Path,

@@ -34,7 +34,8 @@ pub enum CheckpointError {
 
 impl EpochCache {
     /// Adds `epoch`, which starts at `start`. Removes entries that contradict it: those with an equal or higher epoch
-    /// or start offset. Ignores negative values.
+    /// or start offset. Does nothing if an argument is negative, or if `epoch` is already the latest epoch and begins
+    /// at or before `start`.
     pub fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         if epoch.0 < 0 || start.0 < 0 {
             return false;

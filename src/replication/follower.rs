@@ -98,8 +98,8 @@ pub struct Follower {
     resume_at: Option<Timestamp>,
 }
 
-/// The retry backoff. It starts short, since a new leader may not have received the metadata yet, and doubles with each
-/// consecutive error.
+/// The retry backoff. It doubles with each consecutive error. The first delay is short, because the error may only mean
+/// that a new leader has not received the metadata yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
     /// The current time.
@@ -224,8 +224,8 @@ impl Follower {
         }
     }
 
-    /// Advances the fetch offset after the fetched records were appended. `end` is the new log end offset, `epoch` the
-    /// leader epoch of the last record, and `high_watermark` the leader's.
+    /// Advances the fetch offset after the fetched records were appended. `end` is the new log end offset, and `epoch`
+    /// is the leader epoch of the last record. `high_watermark` is the leader's high watermark.
     pub fn appended(&mut self, end: Offset, epoch: Option<LeaderEpoch>, high_watermark: Offset) {
         self.errors = 0;
         self.fetch_offset = end;

@@ -134,9 +134,9 @@ impl Leader {
     /// Applies a newer registration of the partition, in which this broker is still the leader; the leader epoch may be
     /// higher.
     ///
-    /// Ignores a registration whose partition epoch is not newer, as when the AlterPartition response arrived first.
-    /// Applying it would drop any pending ISR change sent since that response, and the high watermark could then
-    /// advance past a replica that is joining the ISR.
+    /// Ignores a registration whose partition epoch is not newer. This happens when an AlterPartition response arrives
+    /// before the metadata for the same change. Applying that metadata would drop any pending ISR change sent since the
+    /// response. The high watermark could then advance past a replica that is joining the ISR.
     pub fn on_metadata(
         &mut self,
         leadership: PartitionLeadership,

@@ -158,9 +158,10 @@ impl Producers {
         }
         match entry {
             Some(entry) => entry.check(batch, origin)?,
-            // If the partition never had a record, no producer state can have expired, so require sequence 0. A
-            // higher sequence means that the batch overtook an earlier batch. Accepting it would make every retry of
-            // the earlier batch fail (KAFKA-15591).
+            // A producer with no entry may normally start at any sequence, because its entry may have expired. That
+            // cannot be the case if the partition never had a record, so require sequence 0. A higher sequence means
+            // that this batch overtook an earlier batch. Accepting this batch would make every retry of the earlier
+            // batch fail (KAFKA-15591).
             None if origin == AppendOrigin::Client
                 && self.end_offset == Offset(0)
                 && batch.base_sequence != Sequence(0) =>
@@ -168,7 +169,7 @@ impl Producers {
                 let (id, sequence) = (batch.producer_id, batch.base_sequence);
                 return Err(ProducerError::Sequence { id, sequence, last: Sequence::NONE });
             }
-            // Check an unknown producer against an empty entry. That entry's epoch is -1, so a lower epoch is rejected
+            // Check a producer with no entry against an empty entry, which rejects a producer epoch below -1
             // (`ProducerAppendInfo.checkProducerEpoch`).
             None => ProducerStateEntry::default().check(batch, origin)?,
         }

@@ -1,5 +1,5 @@
-//! A queue of transactions to verify with the transaction coordinator on one broker. The transactions are sent in
-//! batches, with one request in flight at a time (KIP-890, `AddPartitionsToTxnManager`).
+//! A queue of transactions that wait for verification by the same broker, their transaction coordinator. The
+//! transactions are sent in batches, with one request in flight at a time (KIP-890, `AddPartitionsToTxnManager`).
 
 use std::collections::VecDeque;
 
@@ -24,8 +24,9 @@ pub struct UnverifiedTransaction<W> {
     pub waiter: W,
 }
 
-/// The queue for one broker. When [`VerificationQueue::add`] returns true, call [`VerificationQueue::next_request`] and
-/// send the returned transactions. Repeat after each response until no transactions are returned.
+/// The queue for one coordinating broker. When [`VerificationQueue::add`] returns true, call
+/// [`VerificationQueue::next_request`] and send the returned transactions. Repeat after each response until no
+/// transactions are returned.
 #[derive(Debug)]
 pub struct VerificationQueue<W> {
     waiting: VecDeque<UnverifiedTransaction<W>>,

@@ -12,8 +12,8 @@ use crate::FileSlice;
 const MAX_ENTRIES: u32 = wire::guard::MAX_ENTRIES as u32;
 /// Requests with at most this many entries do not count as large, and are admitted at once.
 const MAX_FREE_ENTRIES: usize = 1_000;
-/// Requests with more entries than this run on a separate thread, so that they do not stall other tasks. Such a
-/// request takes at least 250 microseconds to handle (one per entry).
+/// Requests with more entries than this run on a separate thread, so that they do not stall other tasks. At one
+/// microsecond per entry, such a request takes at least 250 microseconds to handle.
 pub const LONG_REQUEST_ENTRIES: usize = 250;
 
 /// Permits for large requests, one for each entry.

@@ -21,8 +21,8 @@ pub struct ListenerApis<'a> {
     pub has_dynamic_voters: bool,
 }
 
-/// Builds the response of a broker or a controller. An unknown request version gets UNSUPPORTED_VERSION and the
-/// supported versions of ApiVersions, so that the client can retry with one of them (KIP-511).
+/// Builds the response of a broker or a controller. A request in an unsupported version gets UNSUPPORTED_VERSION. That
+/// response lists the supported versions of ApiVersions, so that the client can retry with one of them (KIP-511).
 pub fn api_versions_response(
     context: &Context,
     request: &ApiVersionsRequest,

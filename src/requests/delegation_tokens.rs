@@ -34,7 +34,8 @@ impl DelegationTokens {
     /// Reads the configuration.
     pub fn new(config: &NodeConfig) -> Self {
         let secret = config.value("delegation.token.secret.key").and_then(Value::as_str);
-        // Treat an empty key as unset, as Kafka does. Otherwise anybody could compute a token's password from its id.
+        // Treat an empty key as unset, as Kafka does. With an empty key, anybody could compute a token's password from
+        // the token id.
         let secret = secret.filter(|secret| !secret.is_empty()).map(str::to_owned);
         Self { secret, derived: Mutex::default() }
     }

@@ -43,10 +43,11 @@ struct Keys {
 }
 
 impl JsonWebKeys {
-    /// Fetches the keys if they are stale or lack the token's key. A `file:` URL is reread regardless.
+    /// Fetches the keys if they are stale or lack the token's key. A `file:` URL is reread even if the cached keys
+    /// would do.
     ///
-    /// If the token's key is unknown, the client waits for the fetch. If the keys are only stale, one client waits for
-    /// the refresh while the others keep using the cached keys.
+    /// If the token's key is not cached, the client waits for the fetch. If the keys are only stale, one client waits
+    /// for the refresh while the others keep using the cached keys.
     pub(crate) async fn prepare(&self, source: &KeySource, token: &str) {
         let Ok(header) = decode_header(token) else { return };
         let set = self.set(&source.url);

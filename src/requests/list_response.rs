@@ -1,5 +1,5 @@
-//! Responses that consist of one long list. A small request can ask for a huge list, so the list is encoded element by
-//! element and limited in size, to protect the broker's memory.
+//! Responses that consist of one long list. A small request can ask for a huge list. To protect the broker's memory,
+//! the list is encoded element by element and limited in size.
 
 use host::task::TimeSlice;
 use kafka_protocol::protocol::{Encodable, HeaderVersion};

@@ -15,7 +15,8 @@ pub fn own_session(listeners: &Listeners, listener: &str) -> Arc<Session> {
     Arc::new(Session { is_own: true, ..session })
 }
 
-/// Handles a request, and returns its response; `None` if there is no response, or the handler has already encoded it.
+/// Handles a request, and returns its response. Returns `None` if the handler gives no response, or gives one that is
+/// already encoded.
 pub async fn handle_own<N, R>(node: &N, session: &Arc<Session>, request: R) -> Option<R::Response>
 where
     N: Handle<R>,

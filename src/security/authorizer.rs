@@ -203,8 +203,8 @@ impl<'a> Search<'a> {
     /// Scans the ACLs, starting at `name` and moving to ever shorter prefixes of the resource name. Returns the first
     /// ACL that denies the operation.
     ///
-    /// ACLs are sorted by descending name, then by pattern type. `first_pattern` is the pattern type to start at;
-    /// `Unknown` sorts before all others.
+    /// ACLs are sorted by descending name, then by pattern type. `first_pattern` is the pattern type to start at. Pass
+    /// `PatternType::Unknown`, which sorts first, to include all pattern types.
     ///
     /// As in Apache Kafka, the wildcard ACL (literal `*`) does not match longer names that start with `*`, like `*a`.
     fn scan(&mut self, acls: &'a Acls, name: &str, first_pattern: PatternType) -> Option<&'a Acl> {
@@ -227,7 +227,8 @@ impl<'a> Search<'a> {
                     continue;
                 }
             } else if !(is_literal && acl.resource_name == WILDCARD) {
-                // Jump to the ACLs for `common`: none of the skipped names can be a prefix of the resource name.
+                // This ACL's name is not a prefix of the resource name. Jump to the ACLs for `common`: none of the
+                // skipped names can be a prefix either.
                 candidates = acls.starting_at(start_key(common));
                 continue;
             }

@@ -106,8 +106,8 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Expands references such as `$1` and `${name}`, as Java does: if there is no group 12, `$12` is group 1 followed by a
-/// literal 2. A reference to a group number that does not exist is left unchanged. A named group that is unknown or did
-/// not match expands to an empty string.
+/// literal 2. A reference to a group number that does not exist is left unchanged. A named group that does not exist or
+/// did not match expands to an empty string.
 pub(crate) fn expand(replacement: &str, groups: &Captures<'_>) -> String {
     let mut expanded = String::new();
     let mut rest = replacement;

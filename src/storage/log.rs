@@ -85,7 +85,7 @@ pub struct Log {
     recovery_point: AtomicI64,
     epochs: RwLock<EpochCache>,
     /// True if `leader-epoch-checkpoint` is outdated. The file is updated before the next append. The delay is safe:
-    /// the missing epochs have no records, so no replica needs them.
+    /// the epochs that the file lacks have no records yet, so no replica needs them.
     epochs_unwritten: AtomicBool,
     writer: Mutex<Writer>,
     /// Serializes flushes, so that one flush cannot advance the recovery point while another is still syncing.
@@ -99,7 +99,7 @@ pub struct Log {
     truncations: AtomicU64,
     /// The offset up to which the log is compacted, or -1.
     cleaner_checkpoint: AtomicI64,
-    /// True if `cleaner_checkpoint` was lowered, so that the value on disk is too high.
+    /// True if `cleaner_checkpoint` was lowered, which leaves the value on disk too high.
     cleaner_checkpoint_lowered: AtomicBool,
     /// Incremented to abort the running compaction.
     cleaning_generation: AtomicU64,
@@ -147,7 +147,8 @@ struct Writer {
     deleted_files: DeletedFiles,
     last_flush: Timestamp,
     unsynced: Unsynced,
-    /// True if the recovery point was lowered only in memory, and must be checkpointed before the next roll. Otherwise
+    /// True if a checkpoint [`Limit`](crate::checkpoints::Limit) is pending: the recovery point was lowered in memory,
+    /// but not yet on disk. The limit must be applied before the next roll. With the old recovery point on disk,
     /// recovery could trust the rolled segment's indexes, which were rebuilt and are not synced yet.
     is_limited: bool,
     closed: bool,
@@ -196,8 +197,8 @@ impl Log {
 
     /// The last stable offset: the high watermark, or the first unstable offset if that is lower.
     pub fn last_stable_offset(&self) -> Offset {
-        // Read the high watermark first: a transaction that begins afterwards starts at or above that offset, so
-        // missing the transaction is harmless.
+        // Read the high watermark first. A transaction that begins after this read starts at or above that offset, so
+        // it cannot lower the result.
         let high_watermark = self.high_watermark().0;
         let unstable = self.first_unstable.load(Ordering::Acquire).max(self.start_offset().0);
         Offset(unstable.min(high_watermark))
@@ -261,8 +262,8 @@ impl Log {
         self.failure.get().is_some_and(|failure| failure.is_corruption)
     }
 
-    /// Records that corruption was reported; returns true the first time. The log stays online, and [`Log::is_corrupt`]
-    /// is not affected.
+    /// Marks the log's corruption as reported; returns true the first time. The log stays online, and
+    /// [`Log::is_corrupt`] is not affected.
     pub fn mark_corrupt(&self) -> bool {
         !self.corruption_reported.swap(true, Ordering::AcqRel)
     }

@@ -2,7 +2,7 @@
 //! the manager's methods.
 //!
 //! A failed log directory goes offline with its logs; the others stay online. The metadata log is not managed here: the
-//! quorum keeps it, either in one of these directories or in a separate one.
+//! `quorum` crate keeps it, either in one of these directories or in a separate one.
 
 mod cleaner;
 mod create;
@@ -209,7 +209,8 @@ impl LogManager {
         self.dirs.iter().find(|directory| directory.dir.path() == path).and_then(|it| it.lock.lock().clone())
     }
 
-    /// The broker epoch at the last clean shutdown, if all directories have the same one; else -1 (KIP-966).
+    /// The broker epoch at the last clean shutdown (KIP-966). Returns -1 unless all directories have a clean shutdown
+    /// marker with the same epoch.
     pub fn previous_broker_epoch(&self) -> BrokerEpoch {
         let mut epochs = self.dirs.iter().map(|directory| directory.clean.and_then(|clean| clean.broker_epoch));
         match epochs.next().flatten() {

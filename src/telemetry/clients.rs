@@ -2,7 +2,8 @@
 //! alongside the broker metrics. Unlike in Apache Kafka, this needs no metrics reporter plug-in.
 //!
 //! 1. [`ClientTelemetry::set_subscriptions`] sets which metrics clients push, and how often.
-//! 2. [`ClientTelemetry::subscription`] responds to GetTelemetrySubscriptions, [`ClientTelemetry::push`] to PushTelemetry.
+//! 2. [`ClientTelemetry::subscription`] responds to GetTelemetrySubscriptions, and [`ClientTelemetry::push`] to
+//!    PushTelemetry.
 //! 3. [`ClientTelemetry::write`] reports the metrics of the clients.
 
 mod payload;
@@ -31,7 +32,8 @@ const MAX_TOTAL_SERIES: usize = 100_000;
 const MAX_TEXT: usize = 200;
 /// An idle client expires after three push intervals or this many milliseconds, whichever is longer.
 const MIN_EXPIRY_MS: i64 = 60_000;
-/// The push interval of clients without a subscription, and the upper bound for all others, in milliseconds.
+/// The push interval of clients without a subscription, in milliseconds. Also the longest interval that any client
+/// gets.
 pub const DEFAULT_INTERVAL_MS: i32 = 300_000;
 /// The metric prefix that stands for all metrics.
 const ALL: &str = "*";
@@ -206,7 +208,8 @@ impl ClientTelemetry {
     pub fn write(&self, page: &mut Page, now: Timestamp) {
         let mut state = self.0.lock();
         state.clients.retain(|_, client| !client.has_expired(now));
-        // Prometheus allows only one type per metric name. If clients disagree about the type, use the first one.
+        // Prometheus allows only one type per metric name. If clients disagree about the type, use the first type
+        // found.
         let mut by_name: BTreeMap<&str, (Kind, Vec<ClientValue<'_>>)> = BTreeMap::new();
         for (id, client) in &state.clients {
             for (series, value) in &client.series {

@@ -92,7 +92,8 @@ impl Metric {
         format!("{domain}_{}_{name}", naming.bean(bean)).replace(['.', '-'], "_").to_lowercase()
     }
 
-    /// Returns the name of the per-topic series. It differs from the name of the all-topics total only for Bitnami.
+    /// Returns the name of the per-topic series. Only Bitnami names these series differently from the total over all
+    /// topics.
     pub(crate) fn name_by_topic(&self, naming: Naming) -> String {
         let name = self.name(naming);
         if naming == Naming::Bitnami { name.replacen("_total_", "_", 1) } else { name }

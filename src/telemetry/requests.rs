@@ -1,7 +1,8 @@
 //! Request latencies by API (`RequestMetrics`).
 //!
-//! Updating six shared histograms for each request would make the cores compete for their cache lines. So latencies are
-//! first appended to one of several buffers. A buffer is added to the histograms when it is full, and at each scrape.
+//! Latencies are first appended to one of several buffers. A buffer is added to the histograms when it is full, and at
+//! each scrape. Without the buffers, each request would update six shared histograms, and the cores would compete for
+//! the histograms' cache lines.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -60,10 +61,11 @@ impl From<RequestTimes> for Sample {
 }
 
 impl RequestMetrics {
-    /// The number of slots.
+    /// The number of slots. A slot is the index under which the latencies of one API are recorded.
     pub const SLOTS: usize = 128;
 
-    /// Records the latencies of completed requests. `connection`, the number of their connection, selects the buffer.
+    /// Records the latencies of completed requests. `connection` is the number of their connection, and selects the
+    /// buffer.
     pub fn record(&self, connection: u64, requests: impl IntoIterator<Item = RequestTimes>) {
         let mut samples = self.buffers[connection as usize % BUFFERS].0.lock();
         for times in requests.into_iter().filter(|times| times.slot < Self::SLOTS) {

@@ -86,8 +86,8 @@ impl BrokerTopicMetrics {
         if let Some(metrics) = topics.present.get(topic) {
             return metrics.clone();
         }
-        // Remove unused topics here as well as in `collect`, because the metrics may never be scraped. Removal scans
-        // all topics, so amortize its cost by running it only when the topic count is a power of two.
+        // Remove unused topics here as well as in `collect`, because the metrics may never be scraped. A removal scans
+        // all topics. To amortize that cost, run it only when the topic count is a power of two.
         if topics.present.len().is_power_of_two() {
             topics.remove_unused();
         }

@@ -45,7 +45,7 @@ struct Version<T> {
     loaded: Loaded<T>,
     config: Arc<NodeConfig>,
     files: [Option<FileStamp>; 2],
-    /// True if a file could not be read. The next check then retries even if the files look unchanged, because a fix
+    /// True if a file could not be read. If so, the next check retries even if the files look unchanged, because a fix
     /// such as `chmod` need not change a [`FileStamp`].
     needs_retry: bool,
 }
@@ -132,8 +132,8 @@ fn stamps(settings: &Settings<'_>) -> [Option<FileStamp>; 2] {
     FILES.map(|key| host::fs::stamp(settings.text(key)?).ok())
 }
 
-/// Rejects a new certificate that changes the subject or drops an alternative name, unless the settings allow it. The
-/// wrong certificate would lock out all clients (`SslFactory.CertificateEntries.ensureCompatible`).
+/// Rejects a new certificate that changes the subject or drops an alternative name, unless the settings allow it. A
+/// certificate with the wrong names would lock out all clients (`SslFactory.CertificateEntries.ensureCompatible`).
 fn is_compatible<T>(settings: &Settings<'_>, before: &Loaded<T>, after: &Loaded<T>) -> Result<(), String> {
     let (Some(before), Some(after)) = (&before.certificate, &after.certificate) else { return Ok(()) };
     let is_allowed = |key: &str| settings.flag(key);

@@ -145,9 +145,9 @@ impl ReadHalf {
             self.decrypt()?;
             if self.decrypted == 0 && self.session.tls.lock().wants_write() && self.session.sending.try_lock().is_ok() {
                 // A read occasionally requires a write, such as the alert that rejects a renegotiation. Send it from a
-                // separate task, so that cancelling this call cannot leave a TLS record half sent. No task is spawned
-                // while a write is in progress, because tasks would pile up if the peer stopped reading. In that case,
-                // the next write sends the alert.
+                // separate task, so that cancelling this call cannot leave a TLS record half sent. While a write is in
+                // progress, spawn no task and leave the alert to the next write: such tasks would pile up if the peer
+                // stopped reading.
                 let session = self.session.clone();
                 host::task::spawn(async move { _ = session.send().await });
             }
@@ -162,8 +162,8 @@ impl ReadHalf {
         Ok(len)
     }
 
-    /// Returns true if there is no unread data and the peer is not known to have closed the connection. If it returns
-    /// false, close the connection: the check may have consumed a byte.
+    /// Returns true if there is no unread data and the peer is not known to have closed the connection. If the result
+    /// is false, close the connection: the check may have consumed a byte.
     pub fn is_quiet(&self) -> bool {
         let mut byte = [0];
         let read = self.socket.try_read(&mut &mut byte[..]);

@@ -22,6 +22,7 @@ pub(crate) struct Verifier<V: ?Sized> {
     trusted: Vec<CertificateDer<'static>>,
     /// True if host name verification is enabled.
     checks_names: bool,
+    /// The standard rustls verifier, which checks certificate chains and signatures.
     chains: Arc<V>,
 }
 
@@ -161,7 +162,7 @@ impl ServerCertVerifier for Verifier<WebPkiServerVerifier> {
         let needs_alt_name = || self.checks_names && !self.matches_common_name(certificate, intermediates, name);
         match self.chains.verify_server_cert(certificate, intermediates, name, ocsp_response, now) {
             // Ignore a name error if host name verification is off or the common name matches. rustls checks the name
-            // after the chain, so the chain is known to be valid.
+            // only after it has accepted the chain, so a name error implies a valid chain.
             Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })) if !needs_alt_name() => {
                 Ok(ServerCertVerified::assertion())
             }

@@ -42,7 +42,8 @@ pub struct Cluster {
     pub(crate) leaders: LeaderCache,
     /// How long requests to an unreachable leader or coordinator are retried.
     pub(crate) leader_timeout: Duration,
-    /// The leaders that stayed unreachable until `leader_timeout` expired. Later requests to them are not retried.
+    /// The leaders that stayed unreachable until `leader_timeout` expired. A later request to such a leader gets one
+    /// attempt and no retries.
     pub(crate) dead_leaders: BTreeSet<i32>,
 }
 
@@ -93,7 +94,7 @@ impl Cluster {
     /// and retries once, as Kafka's admin client does.
     ///
     /// # Errors
-    /// No broker can be reached or responds in time, or the client and the broker share no version of the API.
+    /// No broker is reachable, the request times out, or the client and the broker share no version of the API.
     pub async fn call<R: ClientRequest>(&mut self, request: &R) -> Result<R::Response, ToolError> {
         match call(&mut self.bootstrap, request).await {
             Err(error @ ToolError::Connection(_)) => {

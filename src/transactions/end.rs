@@ -8,7 +8,7 @@ use crate::{
     Decision, EndTxn, Request, Response, State, Token, Transaction, TransactionState, TransactionVersion, Transactions,
 };
 
-/// The effect of a valid EndTxn request.
+/// The meaning of an EndTxn request that has passed validation.
 #[derive(Debug, PartialEq, Eq)]
 enum End {
     /// The transaction ends now.
@@ -25,8 +25,8 @@ impl Transactions {
         }
     }
 
-    /// Ends the transaction and returns the producer id and epoch for the next one. Returns `None` if a new producer id
-    /// is needed but none is available.
+    /// Ends the transaction and returns the producer id and epoch for the next transaction. Returns `None` if a new
+    /// producer id is needed but none is available.
     fn try_end(
         &mut self,
         state: &State,
@@ -66,9 +66,9 @@ pub(crate) fn needs_new_id(transaction: &Transaction, version: TransactionVersio
 /// Validates a request under transaction version 2, which bumps the epoch with each transaction. A client that retries
 /// after a lost response sends the previous epoch.
 ///
-/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. This is checked before the producer id,
-/// because a client whose epochs were exhausted may already be aborting its next transaction with its new id. That id
-/// becomes valid only after the markers are written.
+/// While markers are being written, every request gets CONCURRENT_TRANSACTIONS. This check must precede the producer id
+/// check. A client whose epochs were exhausted may already be aborting its next transaction with its new producer id,
+/// and that id passes the check only after the markers are written.
 ///
 /// If no transaction is open, the result is as follows ("fenced" is PRODUCER_FENCED, "invalid" is INVALID_TXN_STATE,
 /// "ends" is [`End::Now`], and "repeated" is [`End::Repeated`]):

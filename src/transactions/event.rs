@@ -1,4 +1,4 @@
-//! Events, requests, responses and effects of a transaction coordinator.
+//! The inputs of a transaction coordinator (events, requests) and its outputs (responses, other [`Effect`]s).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -74,7 +74,7 @@ pub struct InitProducerId {
     pub id: TransactionalId,
     /// The transaction timeout, in milliseconds.
     pub timeout_ms: i32,
-    /// The current producer id and epoch, if the client already has them (KIP-360).
+    /// The producer id and epoch that the client expects to be current; `None` if it has none yet (KIP-360).
     pub expected: Option<ProducerIdAndEpoch>,
 }
 
@@ -115,7 +115,7 @@ pub enum Response {
     VerifyPartitions(BTreeMap<TopicPartition, ErrorCode>),
     /// EndTxn: the producer id and epoch for the next transaction. Clients use them only under transaction version 2.
     EndTxn(Result<ProducerIdAndEpoch, ErrorCode>),
-    /// DescribeTransactions: the latest transaction; `None` if the transactional id is unknown.
+    /// DescribeTransactions: the latest transaction; `None` if the transactional id does not exist.
     Describe(Option<Arc<Transaction>>),
     /// ListTransactions: a snapshot of all transactions, for the caller to filter.
     List(State),

@@ -2,13 +2,15 @@
 //! transactions, and their commits and aborts.
 //!
 //! [`Transactions`] is the coordinator of one partition of `__transaction_state`, as a [`Machine`]. It reads no clock
-//! and sends nothing: events go in, records and effects come out. [`machine::Shard`] drives it:
+//! and sends nothing: events go in, and records and effects come out. An [`Effect`] is work for the caller, such as
+//! sending a response. [`machine::Shard`] drives the coordinator:
 //!
 //! 1. Load: replay the partition's records into a [`State`], then send [`Event::Loaded`], once.
 //! 2. Send each [`Request`] as [`Event::Request`] with a [`Token`]. The response comes as [`Effect::Response`] with the
 //!    same token, at once or after later events.
 //! 3. Carry out [`Effect::WriteMarkers`]: write the markers with WriteTxnMarkers, one attempt for each partition, and
-//!    send the results back as [`Event::MarkersWritten`], even if the attempt failed: retries wait for this event.
+//!    send the results back as [`Event::MarkersWritten`], even if the attempt failed. The coordinator schedules a
+//!    retry only when it receives this event.
 //! 4. Carry out [`Effect::AllocateProducerIds`], and send the ids back as [`Event::ProducerIds`].
 //! 5. After each event, ask [`Transactions::next_deadline`] when the next [`Event::Tick`] is due.
 //! 6. Send [`Event::Expire`] periodically.
@@ -177,8 +179,8 @@ impl Machine for Transactions {
             }
             Event::Settings(settings) => self.settings = settings,
             Event::Loaded => {
-                // Markers cannot be undone, so use `Scope::All` to hold them back until all loaded records are below
-                // the high watermark.
+                // A loaded record above the high watermark may still be lost, but a marker cannot be undone. So use
+                // `Scope::All`, which holds the markers back until all loaded records are below the high watermark.
                 scope = Scope::All;
                 self.on_loaded(state, &mut out);
             }
@@ -191,8 +193,9 @@ impl Machine for Transactions {
             Event::Expire => self.expire(state, &mut out),
         }
         let Decision { records, effects, .. } = out;
-        // Append atomically if the event writes markers. A partly rejected append would drop all effects, and could
-        // leave a transaction in a prepared state with nothing to trigger its markers.
+        // Append atomically if the event writes markers. Otherwise the log could reject only some of the records. All
+        // effects would then be dropped, which could leave a transaction in a prepared state with nothing to trigger
+        // its markers.
         let atomic = effects.iter().any(|effect| matches!(effect, Effect::WriteMarkers(_)));
         Outcome { records, effects, atomic, scope }
     }
@@ -220,9 +223,9 @@ impl Machine for Transactions {
         matches!(event, Event::Request { request: Request::Describe(_) | Request::List, .. })
     }
 
-    /// Scopes a record to its transactional id. After a failover, responses for that id wait until its loaded records
-    /// are below the high watermark. Otherwise a second failover could lose an acknowledged AddPartitionsToTxn, and the
-    /// added partition would never get a marker.
+    /// Returns the part of the state that a record changes: its transactional id. After a failover, responses for that
+    /// id wait until its loaded records are below the high watermark. Otherwise a second failover could lose an
+    /// acknowledged AddPartitionsToTxn, and the added partition would never get a marker.
     fn record_scope(record: &Record) -> Scope {
         scope_of(&record.id)
     }
@@ -327,7 +330,8 @@ impl Transactions {
             return self.resume(id, transaction, out);
         }
         if transaction.start.plus_ms(transaction.timeout_ms.into()) > out.wall {
-            // The timer fired early, because the wall clock was set back or an append was rejected. Set it again.
+            // The transaction has not timed out yet, so set the timer again. The timer fires early if the wall clock
+            // was set back, or if `on_append_rejected` has set it for a retry.
             return self.set_timeout(id, transaction, out);
         }
         if !self.fence(id, transaction, out) {

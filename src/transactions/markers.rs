@@ -39,8 +39,9 @@ impl Transactions {
             partitions: missing.clone(),
             version: transaction.version,
         }));
-        // Cancel the timer, so that no retry starts while this attempt is in flight. A late duplicate marker could end
-        // the producer's next transaction, which has the same epoch under transaction versions 0 and 1.
+        // Cancel the timer, so that no retry starts while this attempt is in flight. Otherwise a duplicate marker could
+        // arrive late and end the producer's next transaction, which has the same epoch under transaction versions 0
+        // and 1.
         self.timers.cancel(id);
     }
 
@@ -62,7 +63,8 @@ impl Transactions {
 }
 
 /// Returns true if a marker write with this result needs no retry. INVALID_PRODUCER_EPOCH means that the partition has
-/// seen a newer epoch, so it already has the marker.
+/// seen a newer epoch than the marker's. The coordinator issues such an epoch only after all markers are written, so
+/// the partition already has the marker.
 fn is_final(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::None | ErrorCode::InvalidProducerEpoch)
 }

@@ -11,8 +11,8 @@ impl Transactions {
     /// Adds partitions to a transaction. Adding the first partition starts the transaction and its timeout.
     ///
     /// While the previous transaction's markers are being written, every request gets CONCURRENT_TRANSACTIONS. This
-    /// check precedes the producer id check because, after epoch exhaustion, the new producer id becomes valid only
-    /// once the markers are written.
+    /// check must precede the producer id check. A client whose epochs were exhausted already sends its new producer
+    /// id, and that id passes the check only after the markers are written.
     pub(crate) fn add_partitions(&mut self, state: &State, request: Partitions, out: &mut Decision) -> ErrorCode {
         if state.get(&request.id).is_some_and(|transaction| transaction.state.is_prepared()) {
             return ErrorCode::ConcurrentTransactions;

@@ -45,7 +45,7 @@ pub enum RecordError {
     /// The key or the value is malformed.
     #[error("a record of __transaction_state cannot be read: {0}")]
     Malformed(#[from] DecodeError),
-    /// The state is unknown.
+    /// The state's numeric id matches no [`TransactionState`].
     #[error("the transactional id {id} has the unknown state {state}")]
     UnknownState {
         /// The transactional id.

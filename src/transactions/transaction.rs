@@ -94,7 +94,7 @@ pub enum TransactionVersion {
 }
 
 impl TransactionVersion {
-    /// Returns the version for this feature level. Unknown higher levels map to the newest version.
+    /// Returns the version for this feature level. Levels above 2 map to the newest version.
     pub fn from_level(level: i16) -> Self {
         match level {
             ..=0 => Self::V0,

@@ -55,7 +55,7 @@ const HTML_HEADERS: [(HeaderName, &str); 3] = [
         CONTENT_SECURITY_POLICY,
         "default-src 'none'; style-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
     ),
-    // Not `no-referrer`: browsers would then hide a form's `Origin`, which the CSRF check needs.
+    // Do not use `no-referrer`: it makes browsers hide a form's `Origin`, which the CSRF check needs.
     (REFERRER_POLICY, "same-origin"),
     (CACHE_CONTROL, "no-store"),
 ];

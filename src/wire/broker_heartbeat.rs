@@ -16,7 +16,8 @@ schema! {
         want_fence: bool, 0+;
         want_shut_down: bool, 0+;
         offline_log_dirs: Vec<Uuid>, 1+, tag 0;
-        /// Null until the broker has caught up with the metadata log, which holds its dynamic configuration.
+        /// Null until the broker has caught up with the metadata log, because that log may hold a dynamic value for
+        /// `cordoned.log.dirs`.
         cordoned_log_dirs: Option<Vec<Uuid>>, 2+, tag 1;
     }
 

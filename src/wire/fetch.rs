@@ -6,7 +6,7 @@ use model::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerId, 
 
 use crate::{Chunk, Context, Slice};
 
-/// A fetch response.
+/// A fetch response. `S` is the type that holds a partition's records, normally a file range ([`Slice`]).
 #[derive(Debug)]
 pub struct Response<S> {
     /// The top-level error, such as an unknown fetch session.

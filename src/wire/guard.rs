@@ -41,7 +41,7 @@ pub(crate) const MAX_STRING: usize = i16::MAX as usize;
 
 /// Maximum total size of a request's strings, where each string's size is multiplied by the number of entries in the
 /// structure that contains it. For example, a topic name counts once per partition, because a handler may copy or
-/// compare it that often. Valid topic names alone never reach this limit.
+/// compare it that often. Topic names of legal length (up to 249 bytes) never reach this limit on their own.
 const MAX_REPEATED_BYTES: usize = 64 << 20;
 
 /// The layout of a message.
@@ -154,7 +154,8 @@ macro_rules! kind {
 
 pub(super) use {field, fields, kind, shapes};
 
-/// Checks the body of a request against the layout at this version; returns the number of entries.
+/// Checks the body of a request against the layout of `version`. Returns the number of entries (array elements and
+/// tagged fields).
 pub fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<usize, Malformed> {
     let mut walk = Walk::new(shape, version, body);
     walk.group(shape.fields)?;

@@ -1,7 +1,8 @@
 //! The layouts of all supported requests, taken from Kafka 4.3's message schemas.
 //!
 //! [`super::guard`] uses them to validate length fields before a request is decoded. Each row is a field: name,
-//! versions, tag, type. Booleans and floats appear as integers of the same size. `flexible 32767+` means never.
+//! versions, tag, type. Booleans and floats appear as integers of the same size. `flexible 32767+` means that no
+//! version of the API is flexible (KIP-482).
 
 use super::guard::shapes;
 

@@ -54,8 +54,9 @@ pub trait ApiRequestHandler: Send + Sync {
         false
     }
 
-    /// Returns the function that computes the throttle time for this request (KIP-219). Called before the
-    /// request is handled; `size` is the request size in bytes. Returns `None` if no quota applies.
+    /// Returns the function that computes the throttle time for this request (KIP-219). This method is called before
+    /// the request is handled, and the returned function is called once the response is ready. `size` is the request
+    /// size in bytes. Returns `None` if no quota applies.
     fn throttle_time(&self, _context: &Context, _size: usize) -> Option<ThrottleTime> {
         None
     }

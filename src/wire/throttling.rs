@@ -73,9 +73,9 @@ pub fn forwarded_throttle_time(context: &Context, response: &[u8]) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
-/// Sets `throttle_time_ms` in a response that the handler encoded itself. Such responses either start with that field
-/// or lack it. To find out which, encodes a default response with two different times and compares the first four
-/// bytes.
+/// Sets `throttle_time_ms` in a response that the handler encoded itself. The body of such a response either starts
+/// with that field or does not have it at all. To find out which, this function encodes a default response with two
+/// different throttle times and compares the first four bytes.
 fn set_in_chunks<T, S>(chunks: &mut [Chunk<S>], version: i16, ms: i32, set: SetThrottleTime<T>)
 where
     T: Default + Encodable + HeaderVersion,

@@ -1,7 +1,8 @@
 //! The only Ottla-specific API: messages between the voters of the metadata quorum, on the controller listeners.
 //!
-//! This API uses Kafka's request header, so it can share a listener with Kafka's APIs. ApiVersions does not list
-//! it: Apache Kafka's controllers use a different protocol among themselves, and never share a quorum with Ottla's.
+//! This API uses Kafka's request header, so it can share a listener with Kafka's APIs. ApiVersions does not list it,
+//! because only Ottla's controllers send it. Apache Kafka's controllers use a different protocol among themselves, and
+//! never share a quorum with Ottla's.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

@@ -1,6 +1,6 @@
-//! Checks how groups behave while `__consumer_offsets` cannot be replicated, first with a frozen follower and then with
-//! an ISR below `min.insync.replicas`. Read-only group requests must return at once, commits must fail promptly, and
-//! members must stay in the group. Commits must succeed again once replication recovers.
+//! Checks how groups behave while `__consumer_offsets` cannot be replicated, first with a follower frozen by SIGSTOP
+//! and then with an ISR below `min.insync.replicas`. Read-only group requests must return at once, commits must fail
+//! promptly, and members must stay in the group. Commits must succeed again once replication recovers.
 
 use std::path::Path;
 use std::time::Duration;
@@ -77,8 +77,8 @@ impl TroubleTest<'_> {
         Ok(took)
     }
 
-    /// Kills the coordinator while `min.insync.replicas` is 3: the next coordinator has too few in-sync replicas from
-    /// the start. Returns how long a commit took to fail.
+    /// Kills the coordinator while `min.insync.replicas` is 3, so that the coordinator that takes over has too few
+    /// in-sync replicas from the start. Returns how long a commit took to fail.
     fn go_below_min_isr(&mut self) -> Result<Duration> {
         admin::alter(&mut self.coordinator()?, OFFSETS.0, &[("min.insync.replicas", "3")])?;
         self.commit_until_success()?;

@@ -17,8 +17,8 @@ use crate::raw::{Connection, reader};
 /// Long enough to compact these small logs, even on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Time range of each cleaner pass, in milliseconds since 1970. Delete horizons depend on the clock, so the text
-/// replaces each one with the number of the pass that set it.
+/// Time range of each cleaner pass, in milliseconds since 1970. Delete horizons depend on the clock, so [`LogText`]
+/// prints the number of the pass that set a horizon instead of the horizon itself.
 pub type Passes = Vec<RangeInclusive<i64>>;
 
 /// Waits until each partition in `expected` is compacted up to exactly the given offset.

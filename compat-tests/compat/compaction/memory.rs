@@ -15,11 +15,11 @@ use crate::pause;
 use crate::raw::record::Codec;
 use crate::raw::{Connection, admin, reader};
 
-/// The number of distinct keys. Each is written once, and every fourth a second time.
+/// The number of distinct keys. Each key is written once, and a quarter of the keys are then overwritten.
 const KEYS: u64 = 1_000_000;
 const MAP_MIB: u64 = 4;
-/// Allowed growth of resident memory: the offset map plus the allocator's per-thread overhead. Holding all keys at once
-/// would take another 24 MiB.
+/// Allowed growth of resident memory: the offset map plus the allocator's per-thread overhead. A cleaner that held all
+/// keys at once would need another 24 MiB.
 const MAX_GROWTH_MIB: u64 = MAP_MIB + 28;
 /// Time limit. The check takes half a minute on an idle machine, and up to ten minutes on a busy one.
 const TIMEOUT: Duration = Duration::from_secs(600);

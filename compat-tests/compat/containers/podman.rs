@@ -81,8 +81,8 @@ impl Podman {
     }
 
     /// Builds [`IMAGE`] from a root filesystem, with the settings of `docker/Dockerfile`. `EXPOSE` is left out because
-    /// podman's API reports exposed ports as published. Testcontainers for Node would then wait for host port bindings
-    /// that never appear.
+    /// podman's API reports exposed ports as published. With `EXPOSE`, Testcontainers for Node would wait for host port
+    /// bindings that never appear.
     pub fn import(&self, root: &Path) -> Result<()> {
         let changes = [
             "USER appuser",

@@ -20,7 +20,7 @@ const NOT_IMPLEMENTED: &str = "specified version not supported by this message t
 const MESSAGES: usize = 24;
 
 /// Checks every request and response of every API that Apache Kafka advertises. A codec bug fails the check only if the
-/// broker under test serves that API version. Other bugs are just listed.
+/// broker under test serves that API version. Other bugs are only listed in the check's summary.
 pub fn run(harness: &Harness, _: &str) -> Result<String> {
     let schemas = Schemas::kafka()?;
     let (ours, theirs) = (advertised(harness.judged()?)?, advertised(harness.reference()?)?);

@@ -1,5 +1,5 @@
-//! Checks that the controller listener serves the APIs of Apache Kafka's controllers, up to their newest versions. An
-//! older version may lack a field that Kafka's brokers need, which would leave them fenced.
+//! Checks that the controller listener serves the APIs of Apache Kafka's controllers, up to their newest versions.
+//! Serving only an older version is not enough: it may lack a field without which Kafka's brokers stay fenced.
 
 use anyhow::{Context, Result, bail};
 
@@ -31,7 +31,8 @@ pub fn run(harness: &Harness, _: &str) -> Result<String> {
             None if is_listed => {}
             None => faults.push(format!("{name} {theirs:?} is not served")),
             Some(_) if is_listed => faults.push(format!("{name} is served, but listed as missing")),
-            // Accept a higher minimum version: no Apache Kafka release with KRaft uses the versions below it.
+            // Accept a minimum version above Apache Kafka's: no Kafka release with KRaft uses the versions that Ottla
+            // leaves out.
             Some((low, high)) if *low >= theirs.min && *high == theirs.max => {}
             Some((low, high)) => faults.push(format!("{name} has versions {low}-{high}, Apache Kafka has {theirs:?}")),
         }

@@ -9,7 +9,7 @@ use crate::schema::{Field, FieldType, Schema, Schemas, Versions, plain};
 /// A set of Ottla's declarations.
 struct Set {
     layouts: &'static [ours::Layout],
-    /// A schema type, such as `metadata`. If set, `layouts` must cover all of Kafka's schemas of that type.
+    /// The type of Kafka's schemas, such as `metadata`, that `layouts` must cover completely, if any.
     complete: Option<&'static str>,
 }
 

@@ -30,7 +30,8 @@ const INTEGRITY: &str =
 /// Without RapidJSON, some tests are skipped.
 const CONFIGURE: &[&str] =
     &["--enable-ssl", "--disable-gssapi", "--enable-curl", "--disable-lz4-ext", "--enable-zlib", "--enable-zstd"];
-/// Targets in build order. The default targets would build more than is needed.
+/// Directories and their `make` targets, in build order. The default targets are not used, because they build more than
+/// is needed.
 const MAKE: &[(&str, &str)] = &[("src", "librdkafka.a"), ("src-cpp", "librdkafka++.a"), ("tests", "test-runner")];
 
 /// Tests that need a broker without auto topic creation.

@@ -62,7 +62,7 @@ impl Act {
 #[derive(Clone, Debug)]
 pub struct Target {
     pub id: i32,
-    /// Its role in the cluster, for the output.
+    /// The node's role in the cluster, for the output.
     pub role: String,
     pub partitions: Partitions,
 }

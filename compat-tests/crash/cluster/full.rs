@@ -60,7 +60,8 @@ impl Drop for SmallDisk {
 
 impl Cluster<'_> {
     /// Fills the disk of node 1 under load, then frees the space and restarts the node. The full disk must make the
-    /// node exit with status 1. Otherwise it would be listed as a live broker although it cannot serve any partition.
+    /// node exit with status 1. A node that kept running would be listed as a live broker although it could not serve
+    /// any partition.
     pub fn full_round(&mut self) -> Result<String> {
         let target = self.choose_node(1)?;
         let id = target.id;

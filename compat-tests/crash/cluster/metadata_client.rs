@@ -59,7 +59,7 @@ impl<'a> MetadataClient<'a> {
     /// Returns the address of the partition's leader, according to the current node.
     ///
     /// # Errors
-    /// The leader is unknown, or the node does not respond.
+    /// The node's metadata names no leader for the partition, or the node does not respond.
     pub fn leader(&mut self, topic: &str, partition: i32) -> Result<String> {
         Ok(self.leader_and_epoch(topic, partition)?.0)
     }

@@ -17,8 +17,8 @@ use crate::pause;
 use crate::raw::{Connection, admin};
 use crate::rng::Rng;
 
-/// Broker setting that flushes every record before it is acknowledged. Only then is a record sure to survive a power
-/// cut of all nodes.
+/// Broker setting that flushes every record before it is acknowledged. Without this setting, a power cut of all nodes
+/// may lose acknowledged records.
 const SYNCED: (&str, &str) = ("log.flush.interval.messages", "1");
 const KEY: &str = "retention.ms";
 
@@ -57,8 +57,8 @@ pub fn disks(nodes: &Nodes, rng: &mut Rng) -> Result<BTreeMap<i32, Disk>> {
     nodes.ids().into_iter().map(|id| Ok((id, Disk::new(kind, &nodes.log_dir(id)?, rng)?))).collect()
 }
 
-/// Gives the test topic small segments, so that they roll often. Only rolled segments are flushed by default, so a
-/// power cut then hits a log that is partly on disk.
+/// Gives the test topic small segments, so that they roll often. By default, only rolled segments are flushed. With
+/// frequent rolls, a power cut hits a log that is partly on disk.
 ///
 /// # Errors
 /// The request is rejected.
@@ -101,8 +101,8 @@ impl Cluster<'_> {
         self.restore(id)?;
         let from = self.run.now();
         let (_, longest_gap) = self.restart(id)?;
-        // `restart` waits for the node to be in every ISR, but after a brief outage it may never have left them.
-        // `wait_in_sync` also waits until every client gets responses.
+        // `restart` waits for the node to be in every ISR. That is not enough after a brief outage, in which the node
+        // may never have left the ISRs. So call `wait_in_sync`, which also waits until every client gets responses.
         self.wait_in_sync().with_context(|| format!("after the {event}"))?;
         let back = self.run.now().saturating_sub(from);
         self.figures.add("back in every ISR after a power cut", back);

@@ -1,5 +1,5 @@
 //! Runs transactions while nodes fail. Producers commit, abort, crash and get fenced, and consumers read at both
-//! isolation levels. Afterwards the whole history is verified.
+//! isolation levels. Afterwards the [`History`] (everything that the clients wrote and read) is verified.
 
 mod client;
 mod consumer;

@@ -20,7 +20,7 @@ use crate::pause;
 use crate::raw::{Connection, admin, batch, frames};
 use crate::rng::Rng;
 
-/// The node that truncates its log, and the node that leads meanwhile.
+/// Node ids. `CUT` truncates its log, and `OTHER` is the leader at that time.
 const CUT: i32 = 1;
 const OTHER: i32 = 2;
 /// Small records that only [`CUT`] receives, and later truncates: number of batches, and records in each.

@@ -22,11 +22,12 @@ const SHUTDOWN: &str = "use Fcntl; sysopen(my $dir, $ARGV[0], O_RDONLY) or die \
 /// Sets of mount options for ext4. Each mount picks one at random.
 ///
 /// - `commit=600` commits the journal only every ten minutes, so that few unsynced writes reach the disk.
-/// - `noauto_da_alloc` stops ext4 from flushing a file that is renamed over another. That flush hides a missing sync.
+/// - `noauto_da_alloc` stops ext4 from flushing a file that is renamed over another. That flush would hide a missing
+///   sync in the broker.
 /// - `nodelalloc` writes the data of all files with each journal commit.
 ///
-/// No set combines `data=writeback` with `nodelalloc`: after a power cut, a segment could contain blocks of deleted
-/// files, which the broker cannot tell from the segment's own data.
+/// No set combines `data=writeback` with `nodelalloc`. With both, a segment could contain blocks of deleted files after
+/// a power cut, and the broker cannot tell such blocks from the segment's own data.
 const EXT4: [&str; 4] = [
     "commit=600,data=ordered,noauto_da_alloc",
     "commit=600,data=writeback,noauto_da_alloc",

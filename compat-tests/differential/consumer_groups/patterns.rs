@@ -125,8 +125,8 @@ pub(super) fn expressions(client: &mut Client) -> Result<()> {
 
 pub(super) fn resolution(client: &mut Client) -> Result<()> {
     let (id, group) = (client.id(TOPIC)?, "c-pattern");
-    // Use an expression that matches only one topic, because the order in which an assignor handles several topics
-    // depends on their ids.
+    // Use an expression that matches only one topic. With several topics, the assignment would depend on the order of
+    // their ids, which are random.
     let pattern = "consume[df]";
     // Try ConsumerGroupHeartbeat v0 first, although it has no `SubscribedTopicRegex` field.
     send_version(client, "joins with a pattern in v0", 0, &by(joins(group, "a", &[]), pattern))?;

@@ -1,5 +1,5 @@
-//! Session and rebalance timeouts of members, expiration of offsets, and `group.max.size`, on brokers with short
-//! timeouts.
+//! Classic groups on brokers with short timeouts: session and rebalance timeouts, expiration of offsets, and
+//! `group.max.size`.
 
 use anyhow::{Result, ensure};
 use kafka_protocol::messages::{
@@ -114,8 +114,8 @@ fn one_silent_member(client: &mut Client) -> Result<()> {
 
 /// A member's session is still valid, but the member does not rejoin within the rebalance timeout.
 fn missed_rebalance(client: &mut Client) -> Result<()> {
-    // The rebalance timeout also limits the wait for SyncGroup, which the second member never sends. Use 3 s, so that
-    // the requests below finish before that member is removed too.
+    // The second member never sends SyncGroup, so the coordinator removes it too after another rebalance timeout. A
+    // timeout of 3 s leaves enough time for the requests below to finish first.
     let group = "late";
     let first = &stable_group_of_one(client, group, 30_000, 3_000)?;
     let second = client.call(9, &within(group, "", 30_000, 3_000))?.member_id;

@@ -1,6 +1,6 @@
-//! Expiration of committed offsets (KIP-211). `offsets.retention.minutes` counts from the last commit if the group
-//! never had members, and otherwise from when it became empty. Offsets never expire while a member subscribes to their
-//! topic.
+//! Expiration of committed offsets (KIP-211). If the group never had members, `offsets.retention.minutes` counts from
+//! the last commit. Otherwise it counts from when the group became empty. Offsets never expire while a member
+//! subscribes to their topic.
 
 use anyhow::Result;
 use kafka_protocol::messages::OffsetFetchRequest;

@@ -46,8 +46,9 @@ fn stable(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Returns the generation that the member in `stable` gets when it first joins with this JoinGroup version. All
-/// versions share one group, and each bumps the generation twice: its member joins, then leaves.
+/// Returns the generation that the member in [`stable`] gets when it first joins with this JoinGroup version. That
+/// function uses one group for all versions. Each version bumps the generation twice: once when its member joins, and
+/// once when the member leaves.
 fn first_generation(version: i16) -> i32 {
     2 * i32::from(version - 5) + 1
 }

@@ -9,14 +9,14 @@ use crate::schema::{Field, FieldType, NUMBERED_INT, Schema, Value};
 pub const TOPIC: &str = "costly";
 /// The group that the requests name. It has members and many committed offsets.
 pub const GROUP: &str = "costly";
-/// Ottla's limit on the number of array elements in a request, minus a few for the enclosing arrays.
+/// Ottla's limit on the number of array elements in a request, minus a few for the arrays that enclose the long array.
 const ENTRIES: usize = 250_000 - 10;
 const UNKNOWN: &str = "no-such-####";
 /// Maximum length of a string in a request.
 const MAX_STRING: usize = 32_767;
 
-/// Selects which strings outside the long array are padded to the maximum length. A handler that copies such a string
-/// for each element needs gigabytes.
+/// Selects which strings outside the long array are padded to the maximum length. If a request handler copied such a
+/// string for each element of the long array, it would need gigabytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LongStrings {
     /// Group ids and transactional ids. Topic names stay valid, so that the broker processes the elements.
@@ -44,7 +44,7 @@ pub fn padded(text: &str) -> String {
 #[derive(Clone, Copy, Debug)]
 pub struct Fill<'a> {
     pub version: i16,
-    /// Path of the long array (`Topics.Partitions`), and its length; 0 means the maximum length.
+    /// The path of the long array (such as `Topics.Partitions`) and its length. Length 0 means the maximum.
     pub many: (&'a str, usize),
     /// True if the elements of the long array refer to different entities, most of which do not exist. Otherwise they
     /// all refer to the same existing entity.

@@ -29,7 +29,7 @@ pub struct Kind {
     key: i16,
     version: i16,
     forms: Vec<Form>,
-    /// The strings to pad to the maximum length. If set, the client id is padded too.
+    /// The strings to pad to the maximum length. If this is `Some`, the client id is padded too.
     long_strings: Option<LongStrings>,
 }
 
@@ -106,9 +106,9 @@ fn long_forms(schema: &Schema, key: i16, version: i16, strings: LongStrings, is_
         let is_innermost = !paths.iter().any(|other| fill::is_inside(other, path));
         if has_strings && (is_innermost || !is_quick) {
             let form = |length, distinct| Form { path: path.clone(), length, distinct, sets: usual(key) };
-            // The longer a request's strings, the fewer array elements Ottla accepts. Length 0 selects the longest
-            // array, which is rejected when combined with long strings. Ottla accepts 2,000 elements with one long
-            // string, and 1,000 with two.
+            // The longer a request's strings, the fewer array elements Ottla accepts. It accepts 2,000 elements with
+            // one long string, and 1,000 with two. Length 0 means the maximum number of elements, which Ottla rejects
+            // in combination with long strings.
             forms.extend([form(0, true), form(2_000, true), form(1_000, false)]);
         }
     }
@@ -128,7 +128,8 @@ pub fn creation(advertised: &[(i16, i16, i16)]) -> Result<Kind> {
 
 type ByHand = (&'static str, i16, Option<i16>, &'static str, usize, bool, Vec<(&'static str, Value)>);
 
-/// Returns small requests with large responses, and requests that make the broker hold on to memory.
+/// Returns the hand-written kinds: small requests with large responses, and requests that make the broker hold on to
+/// memory.
 fn by_hand(node_id: i32) -> Vec<ByHand> {
     let text = |text: &str| Value::Text(text.to_owned());
     let broker =

@@ -51,8 +51,8 @@ fn wait(address: &str, frame: &[u8], stop: &AtomicBool) -> Result<()> {
     for _ in 0..CONNECTIONS {
         let mut stream = client::open(address)?;
         for _ in 0..EACH {
-            // A broker stops reading once too many fetches are pending, so if a write fails, go on to the next
-            // connection.
+            // A broker stops reading from a connection once too many fetches are pending on it. The write then times
+            // out, so go on to the next connection.
             if stream.write_all(frame).is_err() {
                 break;
             }

@@ -28,7 +28,7 @@ impl RequestTimer {
         })
     }
 
-    /// Calls `poll`, and adds the time that it takes to the timer, if there is one.
+    /// Calls `poll`. If there is a timer, adds the duration of the call to it.
     pub fn poll<T>(timer: &mut Option<Self>, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
         let Some(timer) = timer else { return poll() };
         let started = host::clock::monotonic();
@@ -37,8 +37,8 @@ impl RequestTimer {
         polled
     }
 
-    /// Stops the timer, or hands it to the future of a delayed response so that the future's polls are measured too.
-    /// Requests from followers and requests without a response are not charged.
+    /// Stops the timer. If the response is delayed, hands the timer to the response's future instead, so that polling
+    /// that future is measured too. Requests from followers and requests without a response are not charged.
     pub fn finish(timer: Option<Self>, outcome: ServeResult<FileSlice>) -> ServeResult<FileSlice> {
         let Some(mut timer) = timer else { return outcome };
         let has_response = match &outcome {

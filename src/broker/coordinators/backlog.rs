@@ -39,14 +39,14 @@ impl<M: CoordinatorShard> Backlog<M> {
         self.busy.load(Ordering::Acquire)
     }
 
-    /// Adds a job. Returns true if no thread is draining the queue; the caller must then start one.
+    /// Adds a job. Returns true if no thread is draining the queue; the caller must then start such a thread.
     pub(super) fn put(&self, job: Job<M>) -> bool {
         let mut jobs = self.jobs.lock();
         jobs.push_back(job);
         !self.busy.swap(true, Ordering::AcqRel)
     }
 
-    /// Returns the next job. If there is none, marks the queue as idle, and the caller must stop draining it.
+    /// Returns the next job. If there is none, marks the queue as idle. The caller must then stop draining it.
     pub(super) fn next(&self) -> Option<Job<M>> {
         let mut jobs = self.jobs.lock();
         let next = jobs.pop_front();

@@ -7,7 +7,8 @@
 //! | `Serving` | requests are processed | replies | `Loading`, if the log and the state may have diverged |
 //! | `Failed` | the partition could not be read | NOT_COORDINATOR | `Serving`, if a later attempt succeeds |
 //!
-//! When the leadership ends, the coordinator resigns in any phase, and `send()` returns NOT_COORDINATOR.
+//! When this broker stops leading the partition, the coordinator resigns, whatever its phase. From then on `send()`
+//! returns NOT_COORDINATOR.
 //!
 //! A decision is the state machine's handling of one event. Cheap decisions run on the thread that handles the request.
 //! Expensive ones run on a blocking thread, in the order of their arrival (see [`super::backlog`]), so that a large
@@ -32,7 +33,7 @@ use super::writer::{WriteError, Writer};
 use crate::partition::Partition;
 
 /// Maximum wait for the state machine's lock before a request is queued in the backlog instead. Cheap decisions hold
-/// the lock for only microseconds, so a longer wait suggests that an expensive one is running.
+/// the lock for only microseconds, so a longer wait suggests that an expensive decision is running.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The reply of a coordinator, or the error of the request.
@@ -67,9 +68,10 @@ pub(super) struct Core<M: CoordinatorShard> {
     /// The state machine, with its committed and uncommitted state (`SnapshottableCoordinator`).
     shard: Shard<M>,
     phase: Phase,
-    /// Requests without a reply yet, by token.
+    /// The reply channels of the requests that have no reply yet, by token (the number that identifies a request).
     waiting: BTreeMap<u64, oneshot::Sender<CoordinatorResult<M>>>,
-    /// The current request's token, and its reply if already known. Most replies are immediate and need no channel.
+    /// The token of the request that [`Coordinator::send`] is processing, and its reply if already known. Most replies
+    /// are immediate, and storing them here avoids creating a channel.
     current: Option<(u64, Option<CoordinatorResult<M>>)>,
     /// True while `Coordinator::committed` is registered with the partition.
     parked: bool,
@@ -120,8 +122,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         })
     }
 
-    /// Returns true if this is the coordinator of the partition in its current leader epoch. Compares partitions by
-    /// identity, because a recreated topic may have the same leader epoch.
+    /// Returns true if this is the coordinator of the partition in its current leader epoch. Also checks that it is the
+    /// same `Partition` object, because a recreated topic may have the same leader epoch.
     pub fn serves(&self, partition: &Arc<Partition>) -> bool {
         Arc::ptr_eq(&self.partition, partition) && self.epoch == partition.leader_epoch()
     }
@@ -134,10 +136,10 @@ impl<M: CoordinatorShard> Coordinator<M> {
     /// Reads the partition up to its end and starts serving. The `initial_events` are processed before any
     /// request. Returns false if the partition cannot be read or the leadership has ended. Blocks on the disk.
     ///
-    /// Records of earlier leaders above the high watermark are replayed too (`CoordinatorLoaderImpl`), so that offsets
-    /// can still be fetched while the ISR is below its minimum and nothing can be committed. These records could be
-    /// lost if this leader fails, so replies and commands that depend on them wait until they are committed (see
-    /// `Machine::record_scope`). Read-only queries do not wait.
+    /// Records above the high watermark, written by earlier leaders, are replayed too, without waiting for them to be
+    /// committed (`CoordinatorLoaderImpl`). So OffsetFetch still works while the ISR is below its minimum and the high
+    /// watermark cannot advance. These records could be lost if this leader fails, so replies and commands that depend
+    /// on them wait until they are committed (see `Machine::record_scope`). Read-only queries do not wait.
     pub(super) fn load(self: &Arc<Self>, initial_events: impl FnOnce() -> Vec<M::Event>) -> bool {
         let begun = clock::monotonic();
         let loaded =
@@ -191,8 +193,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         Ok(PendingReply::Later(receiver))
     }
 
-    /// Sends an event that has no reply. It is dropped while the coordinator loads: the initial events sent after
-    /// loading bring the state machine up to date.
+    /// Sends an event that has no reply. If the coordinator is still loading, the event is dropped. The initial events,
+    /// which are sent after loading, bring the state machine up to date instead.
     pub fn notify(self: &Arc<Self>, event: M::Event) {
         match self.lock_if_idle(&event) {
             Ok(Some(mut core)) => self.handle_event(&mut core, event),
@@ -315,7 +317,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         self.wakeup.notify_one();
     }
 
-    /// Sends the replies and runs the commands of a decision, or fails its requests with the error of `outcome`.
+    /// Carries out the effects of a decision: sends its replies and runs its commands. If `outcome` is an error, sends
+    /// that error in place of each reply, and drops the commands.
     fn apply_effects(self: &Arc<Self>, core: &mut Core<M>, effects: Vec<M::Effect>, outcome: Result<(), ErrorCode>) {
         for effect in effects {
             match (M::shard_effect(effect), outcome) {
@@ -359,7 +362,7 @@ impl<M: CoordinatorShard> Coordinator<M> {
             _ => {}
         }
         if core.parked {
-            // Keep a timeout check that is already scheduled, so that the timer is not reset for every write.
+            // If a timeout check is already scheduled, keep it, so that the timer is not reset for every write.
             core.timeout_check_at.get_or_insert_with(|| now.plus_ms(self.runtime.config.commit_timeout_ms));
         }
     }
@@ -432,8 +435,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
 
     /// Processes all deadlines that have passed. Blocks, but releases the lock between deadlines.
     ///
-    /// While requests are queued, the deadlines are queued behind them. This keeps a member's session from expiring
-    /// while its heartbeat is waiting in the queue.
+    /// If requests are waiting in the backlog, queues the deadlines behind them instead. This keeps a member's session
+    /// from expiring while its heartbeat is waiting in the queue.
     fn process_deadlines(self: &Arc<Self>) {
         loop {
             let mut core = self.core.lock();
@@ -450,8 +453,8 @@ impl<M: CoordinatorShard> Coordinator<M> {
         }
     }
 
-    /// Processes the deadlines that were due at `until`, when this job was queued. Later deadlines are left to the
-    /// timer, because heartbeats that would extend them may still be in the queue.
+    /// Processes the deadlines that were due at `until`, the time at which the `Job::Deadlines` was queued. Later
+    /// deadlines are left to the timer, because heartbeats that would extend them may still be in the backlog.
     fn process_queued_deadlines(self: &Arc<Self>, until: Timestamp) {
         loop {
             let mut core = self.core.lock();
@@ -530,7 +533,7 @@ impl<M: CoordinatorShard> Core<M> {
     }
 }
 
-/// Maps a failed write's error to the one that the client gets (`CoordinatorOperationExceptionHelper`).
+/// Maps the error of a failed write to the error that the client gets (`CoordinatorOperationExceptionHelper`).
 fn client_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::NotEnoughReplicas | ErrorCode::RequestTimedOut => {

@@ -18,8 +18,8 @@ pub struct EncodedRecord<'a> {
     pub batch: BatchSettings,
 }
 
-/// A reply or command that a state machine produces when it handles an event. The runtime carries it out once the
-/// decision's records are committed.
+/// A reply or command that a state machine produces when it handles an event. The runtime sends the reply or runs the
+/// command once the records that it depends on are committed.
 pub enum ShardEffect<M: CoordinatorShard> {
     /// A reply to the request with this token.
     Reply(u64, M::Reply),
@@ -52,15 +52,15 @@ pub trait CoordinatorShard:
     /// Returns the event to send when [`CoordinatorShard::next_deadline`] is reached.
     fn tick_event() -> Self::Event;
 
-    /// Translates an effect for the runtime.
+    /// Converts an effect (an action that the state machine requests) to a reply or a command for the runtime.
     fn shard_effect(effect: Self::Effect) -> ShardEffect<Self>;
 
     /// Returns true if an effect is a reply. A reply can time out while waiting for its records to be committed; a
     /// command cannot.
     fn is_reply(effect: &Self::Effect) -> bool;
 
-    /// Runs a command concurrently with the state machine. The returned event is its result, if it has one. `epoch` is
-    /// the leader epoch of the coordinator.
+    /// Runs a command concurrently with the state machine. Returns the command's result as an event, or `None` if there
+    /// is no result. `epoch` is the leader epoch of the coordinator.
     fn run_command(
         command: Self::Command,
         epoch: LeaderEpoch,

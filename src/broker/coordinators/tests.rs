@@ -30,7 +30,7 @@ type Gate = Arc<Mutex<()>>;
 
 /// A request that gets its reply at the next tick.
 const REPLY_AT_TICK: i64 = -1;
-/// A request that waits for the gate and then reads the sum.
+/// A request that waits until the `Gate` is unlocked, and then reads the sum.
 const SLOW: i64 = -2;
 /// A request that reads the sum, and starts a command (background work) whose result adds ten.
 const COMMAND: i64 = -3;

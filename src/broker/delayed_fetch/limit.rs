@@ -8,7 +8,8 @@ use wire::Session;
 
 /// Maximum number of partitions in parked fetches. Applies separately to consumers and to followers.
 const PARTITIONS: usize = 500_000;
-/// A consumer's connection may use a quarter of the free capacity, so that a few greedy connections cannot exhaust it.
+/// A consumer's connection may use `1 / SHARE` of the free capacity, so that a few greedy connections cannot exhaust
+/// the capacity.
 const SHARE: usize = 4;
 
 /// The capacity for parked fetches. Followers have a separate budget, since acks=all producers depend on them.

@@ -75,7 +75,7 @@ fn only_bytes_that_fit_into_the_response_count_towards_min_bytes() {
     assert!(!fetch.is_woken());
     partition.fetches.wake();
     assert!(fetch.is_woken(), "changes other than appends should wake the fetch");
-    // Leave no room in the response. An append must then not wake the fetch, although it lacks only one byte.
+    // Leave no room in the response. An append must then not wake the fetch, although the fetch lacks only one byte.
     partition.plan(&fetch, 0, 0);
     fetch.set_missing(1);
     partition.append(200);

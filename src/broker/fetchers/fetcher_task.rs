@@ -21,7 +21,7 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
     let mut connection = None;
     let (mut is_logged, mut errors) = (false, 0u32);
     let mut is_interrupted = false;
-    // Start a new fetch session: an earlier run of this task may have panicked in the middle of one.
+    // Start a new fetch session: an earlier run of this task may have panicked in the middle of a session.
     leader.fetcher.lock().restart_session();
     while let Some(node) = node.upgrade() {
         // Clear any pending notification: the next request includes all partitions added so far.
@@ -30,7 +30,8 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
         let (request, wake) = {
             let mut fetcher = leader.fetcher.lock();
             if let Some(throttle_end) = node.throttles.follower.free_at() {
-                // Delay throttled partitions by no more than the maximum backoff: the quota may be raised meanwhile.
+                // Delay throttled partitions by no more than the maximum backoff, so that a raised quota is noticed
+                // soon.
                 let until = throttle_end.min(node.backoff().at_most());
                 let is_throttled = |(topic, index): TopicIdPartition| {
                     node.partitions.get(topic, index).is_some_and(|it| it.is_follower_throttled())
@@ -44,8 +45,9 @@ pub async fn run(node: Weak<Node>, leader: Arc<LeaderFetcher>) {
             idle(&leader, wake).await;
             continue;
         };
-        // Adding a partition interrupts a long poll; without a fetch session, that means reconnecting. To get a session
-        // quickly, the first fetch after connecting or after an interruption does not wait for records.
+        // Adding a partition interrupts a long poll. If there is no fetch session yet, the only way to interrupt it is
+        // to reconnect. So get a session quickly: after connecting or after an interruption, send a fetch that does not
+        // wait for records.
         let is_short_poll = connection.is_none() || is_interrupted;
         let round_trip = async {
             if connection.is_none() {
@@ -138,7 +140,7 @@ impl LeaderFetcher {
             .collect()
     }
 
-    /// Handles the data of one partition. After a panic this partition backs off, and the others continue.
+    /// Handles the data of one partition. If that panics, this partition backs off and the other partitions continue.
     fn handle_partition_guarded(
         &self,
         node: &Node,

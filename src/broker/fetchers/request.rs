@@ -98,7 +98,7 @@ pub fn offsets(
     ListOffsetsRequest::default().with_replica_id(BrokerId(node.0)).with_topics(vec![topic])
 }
 
-/// Returns the error of a response; codes that are unknown here become UNKNOWN_SERVER_ERROR.
+/// Converts the error code of a response. A code that Ottla does not recognize becomes UNKNOWN_SERVER_ERROR.
 pub fn error(code: i16) -> ErrorCode {
     ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
 }

@@ -110,7 +110,7 @@ async fn sync_group_makes_a_member_rejoin_while_the_coordinator_loads() {
     let running = start(1, &dir, &[]).await;
     let (node, address) = (node(&running).clone(), running.addresses()[0]);
     create_topics(address).await;
-    // Restart the coordinator on a runtime that never runs, so that it stays in the loading phase.
+    // Restart the coordinator on a tokio runtime that never runs, so that it stays in the loading phase.
     let idle = tokio::runtime::Builder::new_current_thread().build().unwrap();
     {
         let (_entered, published) = (idle.enter(), node.published());

@@ -51,7 +51,7 @@ impl Handle<DeleteAclsRequest> for Node {
     }
 }
 
-/// Returns false if any of the codes is `UNKNOWN`.
+/// Returns false if any of the codes is 0, which the protocol calls `UNKNOWN`.
 fn is_known(resource_type: i8, pattern_type: i8, operation: i8, permission_type: i8) -> bool {
     [resource_type, pattern_type, operation, permission_type].iter().all(|code| *code != 0)
 }

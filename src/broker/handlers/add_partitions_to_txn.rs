@@ -78,8 +78,8 @@ impl Handle<AddPartitionsToTxnRequest> for Node {
 }
 
 impl Node {
-    /// Asks the coordinator to add or verify the partitions of one transaction. Sends nothing if a partition does not
-    /// exist or the client is not authorized. `rights` is `None` for brokers, which may add any partition.
+    /// Asks the coordinator to add or verify the partitions of one transaction. Sends nothing if the client is not
+    /// authorized, or if any partition does not exist. `rights` is `None` for brokers, which may add any partition.
     fn add_partitions(
         &self,
         transaction: AddPartitionsToTxnTransaction,

@@ -1,6 +1,6 @@
 //! Delegation tokens (KIP-48, KIP-373). The broker handles DescribeDelegationToken v1 to v3 itself, and forwards the
-//! requests to create, renew and expire tokens to the controller. It first checks that the connection may request
-//! tokens, because the controller does not know the client's security protocol.
+//! requests to create, renew and expire tokens to the controller. Before forwarding, the broker checks that the
+//! connection may request tokens, because the controller does not know the client's security protocol.
 
 use kafka_protocol::messages::describe_delegation_token_response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,

@@ -27,8 +27,8 @@ impl Handle<DescribeProducersRequest> for Node {
         for topic in request.topics {
             let name_check = TopicName::check(&topic.name);
             let is_authorized = name_check.is_err() || rights.topic(AclOperation::Read, &topic.name);
-            // Apache Kafka repeats duplicate partitions in the response. If the partition list is long, drop the
-            // duplicates to limit the response size: a partition may have many producers.
+            // Repeat duplicate partitions in the response, as Apache Kafka does. If the partition list is long, drop
+            // them instead to limit the response size: a partition may have many producers.
             let (is_short, mut seen) = (topic.partition_indexes.len() <= LONG_REQUEST_ENTRIES, BTreeSet::new());
             let indexes = topic.partition_indexes.iter().filter(|index| is_short || seen.insert(**index));
             let mut metrics = None;

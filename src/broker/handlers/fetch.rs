@@ -125,8 +125,8 @@ impl Node {
             let is_replaced = || session_id != 0 && !node.sessions.has(session_id);
             let mut fetched = node.read_when_ready(&partitions, &params, is_replaced).await;
             drop(permit);
-            // An unknown topic id here means that the topic was deleted while the fetch was parked. Report
-            // UNKNOWN_TOPIC_OR_PARTITION instead of UNKNOWN_TOPIC_ID.
+            // At this point, UNKNOWN_TOPIC_ID means that the topic was deleted while the fetch was parked. Report
+            // UNKNOWN_TOPIC_OR_PARTITION instead.
             fetched.replace_unknown_topic_ids(|_| ErrorCode::UnknownTopicOrPartition);
             node.fetch_response(&context, &session, replica_id >= 0, fetched)
         }))

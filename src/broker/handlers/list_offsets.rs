@@ -118,8 +118,8 @@ impl Node {
             VisibleEnd::LogEnd => log.end_offset(),
         };
         let storage_error = |error| self.read_failed(&partition.id, &error);
-        // A new leader's high watermark may lag behind the previous leader's. Until it catches up, return
-        // OFFSET_NOT_AVAILABLE instead of an answer that might miss committed records (KIP-207).
+        // A new leader's high watermark may lag behind the previous leader's. Until the high watermark catches up,
+        // return OFFSET_NOT_AVAILABLE instead of an answer that might miss committed records (KIP-207).
         let may_lag = !matches!(visible_end, VisibleEnd::LogEnd) && partition.is_high_watermark_behind();
         let unknown = || if may_lag { Err(ErrorCode::OffsetNotAvailable) } else { Ok(None) };
         let if_visible = |found: FoundOffset| match found.filter(|(_, offset, _)| *offset < end) {

@@ -31,9 +31,9 @@ const STATES: [&str; 8] = [
 /// The maximum size of a compiled regular expression, in bytes.
 const REGEX_SIZE_LIMIT: usize = 1 << 20;
 
-/// Regex tokens that start a potentially large character class or combine two classes. Building a class can take
-/// kilobytes of memory, and a case-insensitive class can take milliseconds. [`REGEX_SIZE_LIMIT`] is checked only after
-/// the classes are built, so their number is limited separately.
+/// Regex tokens that start a potentially large character class or combine two classes. A class can need kilobytes of
+/// memory, and building a case-insensitive class can take milliseconds. [`REGEX_SIZE_LIMIT`] does not bound this cost,
+/// because it is checked only after the classes are built. The number of classes therefore has its own limit.
 const CLASS_SYNTAX: [&str; 8] = ["[", r"\p", r"\P", r"\w", r"\W", "&&", "--", "~~"];
 
 /// The maximum number of occurrences of [`CLASS_SYNTAX`] in a regular expression.

@@ -147,9 +147,9 @@ impl GroupFetch {
         let fetched = match group_result(pending).await {
             Ok(Response::OffsetFetch(fetched)) => fetched,
             Ok(_) => Err(ErrorCode::UnknownServerError),
-            // A commit that the fetch depends on was not replicated in time. Translate the error: Java consumers before
-            // 3.9 fail on COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator and retry on NOT_COORDINATOR
-            // (`handleOffsetFetchException`).
+            // The fetch depends on an offset commit that was not replicated in time. Report NOT_COORDINATOR instead:
+            // Java consumers before 3.9 fail on COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator and retry on
+            // NOT_COORDINATOR (`handleOffsetFetchException`).
             Err(ErrorCode::CoordinatorNotAvailable) => Err(ErrorCode::NotCoordinator),
             Err(error) => Err(error),
         };
@@ -192,8 +192,8 @@ fn to_topic_response(topic: FetchedTopic, by_id: bool) -> OffsetFetchResponseTop
     }
 }
 
-/// Builds the response for a single group. OffsetFetch v1 has no group-level error, so there the error is set on each
-/// partition.
+/// Builds the response for a single group. OffsetFetch v1 has no group-level error, so a v1 response has the error on
+/// each partition.
 fn to_single_group_response(group: GroupOffsets, supports_group_error: bool) -> OffsetFetchResponse {
     let GroupOffsets { response, requested } = group;
     let error = response.error_code;

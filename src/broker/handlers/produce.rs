@@ -156,7 +156,7 @@ fn append_response(appended: &LogAppendInfo) -> PartitionProduceResponse {
 impl Node {
     /// Waits briefly for topic ids that are not in the metadata yet. A client may have learned of a new topic from
     /// another broker. Without the wait, the client's first batch could fail with UNKNOWN_TOPIC_ID and be overtaken by
-    /// a later one.
+    /// a later batch.
     async fn wait_for_topics(&self, topics: &[TopicProduceData]) {
         let is_known = || {
             let published = self.published();
@@ -221,7 +221,8 @@ impl Node {
         Ok((partition, append_result))
     }
 
-    /// Builds the response. Partitions with NOT_LEADER_OR_FOLLOWER get their current leader (KIP-951).
+    /// Builds the response. Adds the current leader to each partition that failed with NOT_LEADER_OR_FOLLOWER
+    /// (KIP-951).
     fn produce_response(&self, context: &Context, mut responses: Vec<TopicProduceResponse>) -> ProduceResponse {
         let mut leaders = BTreeSet::new();
         let topics = responses.iter_mut().filter(|_| context.has_current_leader());

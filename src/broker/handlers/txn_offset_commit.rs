@@ -70,7 +70,7 @@ impl Handle<TxnOffsetCommitRequest> for Node {
 }
 
 impl Node {
-    /// Verifies that the transaction includes the `__consumer_offsets` partition that stores the group.
+    /// Verifies that the group's `__consumer_offsets` partition is part of the transaction.
     async fn verify_commit(
         &self,
         context: &Context,

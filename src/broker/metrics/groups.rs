@@ -68,7 +68,7 @@ impl Groups {
         Self { omitted: all - reported.len(), reported, end_offsets }
     }
 
-    /// Writes the metrics. Offset and lag of a partition without a committed offset are -1.
+    /// Writes the metrics. If a partition has no committed offset, its offset and lag are reported as -1.
     pub fn write(&self, page: &mut Page) {
         page.value(&metrics::GROUPS, (self.reported.len() + self.omitted) as f64);
         page.value(&metrics::GROUPS_OMITTED, self.omitted as f64);
@@ -161,8 +161,8 @@ async fn groups(node: &Node) -> Vec<Group> {
     groups
 }
 
-/// Returns the high watermarks of partitions, including those led by other brokers. Partitions whose leader does not
-/// respond are missing.
+/// Returns the high watermarks of partitions, including those led by other brokers. Omits partitions whose leader does
+/// not respond.
 async fn end_offsets(
     node: &Node,
     pool: &Arc<Pool>,

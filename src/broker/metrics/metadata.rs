@@ -103,8 +103,8 @@ pub fn write_raft_channel(page: &mut Page, channel: &ChannelMetrics) {
     page.value(&metrics::RAFT_INCOMING_BYTES, channel.incoming_bytes.get() as f64);
 }
 
-/// Writes the controller's cluster-wide metrics. Standby controllers report 0 for gauges that dashboards sum over all
-/// nodes.
+/// Writes the controller's cluster-wide metrics. Dashboards sum some of these gauges over all nodes, so standby
+/// controllers report 0 for those gauges.
 pub fn write_cluster(page: &mut Page, image: &Image, is_active: bool, unclean_elections: &UncleanElections) {
     let if_active = |count: usize| if is_active { count as f64 } else { 0.0 };
     let partitions = || image.topics().flat_map(|topic| topic.partitions.values());

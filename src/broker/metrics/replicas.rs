@@ -29,7 +29,8 @@ struct LedPartition {
     leader: NodeId,
     replicas: i64,
     in_sync: i64,
-    /// `min.insync.replicas`, capped at the number of replicas, including those being added.
+    /// `min.insync.replicas`, capped at the number of replicas. Replicas that a reassignment is adding count towards
+    /// that number.
     min_in_sync: i64,
     is_led_by_preferred: bool,
     is_reassigned: bool,

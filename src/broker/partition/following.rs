@@ -18,7 +18,7 @@ pub struct FetchedRecords<'a> {
 /// The reason why an append or a truncation failed on a follower.
 #[derive(Debug, thiserror::Error)]
 pub enum FollowerError {
-    /// This broker leads the partition, or follows in another leader epoch.
+    /// This broker has become the leader, or the leader epoch has changed since the fetch.
     #[error("the replica is no longer a follower in this leader epoch")]
     StaleEpoch,
     /// The log rejected the records.

@@ -17,8 +17,8 @@ impl Partition {
         }
     }
 
-    /// Returns true if the high watermark has not reached the start of this leader epoch yet. Until it does, the
-    /// previous leader may have committed more records than this one knows of.
+    /// Returns true if the high watermark has not reached the start of this leader epoch yet. In that state, records
+    /// above this leader's high watermark may already have been committed by the previous leader.
     pub fn is_high_watermark_behind(&self) -> bool {
         match &*self.role.read() {
             Role::Leader { leader, .. } => leader.lock().epoch_start() > self.log().high_watermark(),

@@ -41,8 +41,8 @@ impl Node {
         }
     }
 
-    /// Makes the `changed` partitions leaders or followers, and opens missing logs, including those in `unopened`,
-    /// which failed to open earlier. Returns the partitions to fetch from their leaders.
+    /// Makes this broker the leader or a follower of each `changed` partition, and opens missing logs. Also retries the
+    /// logs in `unopened`, which failed to open earlier. Returns the partitions to fetch from their leaders.
     pub(super) fn apply_topics(
         &self,
         image: &Image,
@@ -119,8 +119,8 @@ impl Node {
     /// Handles a log that cannot be opened: its partition is offline.
     fn log_not_opened(&self, at: &TopicPartition, it: &LogToOpen<'_>, error: &CreateError, unopened: &Unopened) {
         let id = it.topic.id;
-        // Schedule a retry, unless the directory has failed or the log is damaged. In those cases, only a new
-        // directory assignment can help.
+        // Do not retry if the directory has failed or the log is damaged: only a new directory assignment can help.
+        // Retry after any other error.
         if !matches!(error, CreateError::Offline(_) | CreateError::Corrupt(_)) {
             self.partitions.add_unopened(id, at.partition);
         }
@@ -201,8 +201,8 @@ impl Node {
             for index in partitions {
                 let is_replica = |registered: &PartitionRegistration| registered.replicas.contains(&self.id());
                 let stays = topic.partitions.get(index).is_none_or(is_replica);
-                // A replica whose log could not be opened is not in `self.partitions`, so check the old image as well:
-                // its files must be deleted too.
+                // A replica whose log could not be opened is not in `self.partitions`, but its files must be deleted
+                // too. Check the old image to find such a replica.
                 let was_replica =
                     before.topic_by_id(*id).and_then(|it| it.partitions.get(index)).is_some_and(is_replica);
                 if !stays && (was_replica || self.partitions.get(*id, *index).is_some()) {

@@ -1,5 +1,5 @@
-//! Tests of the publisher, which applies metadata changes to the broker. It retries after failures, and a slow
-//! publisher does not delay the controller on the same node.
+//! Tests of the publisher, which applies metadata changes to the broker. They check that the publisher retries after
+//! failures, and that a slow publisher does not delay the controller on the same node.
 
 mod histories;
 

@@ -1,4 +1,5 @@
-//! Tests of admission control: which requests must queue while the broker handles large client requests.
+//! Tests of admission control, which limits the total size of the large requests in flight. The tests check which
+//! requests may skip the admission queue.
 
 use std::future::{pending, ready};
 use std::sync::Arc;

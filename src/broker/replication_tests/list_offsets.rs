@@ -1,4 +1,5 @@
-//! A ListOffsets request with many partitions yields, so that it does not hold up other expensive requests.
+//! The ListOffsets handler yields to other tasks while it works through many partitions, so that it does not hold up
+//! other expensive requests.
 
 use std::future::poll_fn;
 use std::pin::pin;

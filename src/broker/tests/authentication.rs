@@ -187,7 +187,8 @@ async fn an_unusable_dynamic_key_store_or_trust_store_is_rejected() {
     let data = tempfile::tempdir().unwrap();
     let node = node(&data, &settings).await;
     let mut admin = connect(node.addresses()[0], Some((Mechanism::Plain, "admin", "a"))).await.unwrap();
-    // Delete the key store file, to check that the broker compares new certificates with the one it has loaded.
+    // Delete the key store file, to check that the broker compares new certificates with the certificate in memory, not
+    // with the file.
     std::fs::remove_file(&copy).unwrap();
     let (valid_store, invalid_request) =
         (("ssl.keystore.location", original.as_str()), model::ErrorCode::InvalidRequest.code());

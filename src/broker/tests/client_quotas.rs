@@ -111,7 +111,7 @@ async fn producers_and_consumers_are_throttled_above_their_quota() {
     admin.set_quota("limited", "producer_byte_rate", 100_000.0).await;
     admin.set_quota("limited", "consumer_byte_rate", 100_000.0).await;
 
-    // Exceed the quota. This request should be answered at once, but the next one only after the throttle time.
+    // Exceed the quota. The broker should answer this request at once, and delay the next request by the throttle time.
     let mut limited = Client::connect(address, "limited").await;
     let started = monotonic();
     let throttle_ms = limited.send(9, &produce(1, 15)).await.throttle_time_ms;

@@ -1,5 +1,5 @@
-//! Tests of clusters that run in one process, with the nodes' clocks set a week apart. The tests expect a change made
-//! through a broker to be visible on that broker as soon as it responds.
+//! Tests of clusters that run in one process, with the nodes' clocks set a week apart. When a broker responds to a
+//! request for a change, the tests expect that change to be visible on that broker already.
 
 #[path = "../test_client.rs"]
 mod test_client;

@@ -334,7 +334,7 @@ fn classic_group_lifecycle(s: &mut TestClient, version: i16, topic: uuid::Uuid) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unknown_versions_of_api_versions_get_a_version_0_response() {
+async fn api_versions_in_an_unsupported_version_gets_a_version_0_response() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(&dir).await;
     let address = node.addresses()[0];

@@ -26,8 +26,9 @@ use tls::ClientTls;
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/testdata");
 const CLUSTER: &str = "b3R0bGEtdGVzdC1vZi0zIA";
 
-/// Returns the configuration of a node. The controller listener uses PLAIN: SCRAM credentials are stored in the
-/// metadata log, and the controllers must log in to each other before they have loaded it.
+/// Returns the configuration of a node. The controller listener uses PLAIN because it cannot use SCRAM: SCRAM
+/// credentials are stored in the metadata log, and the controllers must log in to each other before they have loaded
+/// it.
 fn config(id: usize, ports: &[u16], dir: &tempfile::TempDir) -> NodeConfig {
     let voters: Vec<String> =
         ports.iter().enumerate().map(|(index, port)| format!("{}@127.0.0.1:{port}", index + 1)).collect();

@@ -1,6 +1,6 @@
 //! Writes transaction markers to the leaders of their partitions (`TransactionMarkerChannelManager`).
 //!
-//! Markers for partitions that this broker leads are written at once. Those for another broker are sent in
+//! Markers for partitions that this broker leads are written at once. Markers for another broker are sent in
 //! WriteTxnMarkers requests, one request at a time: markers that arrive meanwhile are batched into the next request.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -18,7 +18,8 @@ use wire::txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarke
 
 use crate::node::Node;
 
-/// Soft limit on the partitions in one WriteTxnMarkers request. Markers are not split, so a request may exceed it.
+/// Soft limit on the partitions in one WriteTxnMarkers request. A request may exceed the limit, because a marker's
+/// partitions are never split across requests.
 const MAX_PARTITIONS: usize = 10_000;
 
 /// Results by partition. A partition without an entry needs a retry.
@@ -136,8 +137,8 @@ async fn write_here(node: Arc<Node>, marker: WritableTxnMarker) -> Results {
     response.and_then(|response| by_producer(response).remove(&producer)).unwrap_or_default()
 }
 
-/// Sends a request to another broker. Returns `None` if there is no response, or as soon as the broker is fenced,
-/// because its partitions then get other leaders.
+/// Sends a request to another broker. Returns `None` if there is no response. Stops waiting as soon as that broker is
+/// fenced, because a fenced broker's partitions get new leaders.
 async fn call(
     node: &Node,
     pool: &Pool,

@@ -66,7 +66,7 @@ impl CoordinatorShard for Transactions {
             Command::WriteMarkers(request) => {
                 Some(Event::MarkersWritten(services.markers.write(&node, request, epoch).await))
             }
-            // Return a range of just one id, because all shards on this broker share one block of ids.
+            // Return a range of just one id: the broker's block of ids is shared by all its transaction coordinators.
             Command::AllocateProducerId => Some(Event::ProducerIds(match node.next_producer_id().await {
                 Ok(id) => id.0..id.0.saturating_add(1),
                 Err(error) => {

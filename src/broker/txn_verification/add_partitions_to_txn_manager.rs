@@ -41,7 +41,8 @@ struct CoordinatorBroker {
 
 impl AddPartitionsToTxnManager {
     /// Asks the coordinator whether a transaction is open and includes the partitions. If `adds_partitions` is true,
-    /// asks it to add them instead. Waits for an earlier request to the same broker, if there is one.
+    /// asks the coordinator to add the partitions instead. Waits for an earlier request to the same broker, if there is
+    /// one.
     ///
     /// # Errors
     /// COORDINATOR_NOT_AVAILABLE, NETWORK_EXCEPTION, or a top-level error in the coordinator's response.
@@ -93,8 +94,9 @@ async fn send_all(node: Arc<Node>, broker: Arc<CoordinatorBroker>) {
     }
 }
 
-/// Sends a request to the coordinators of a broker. Returns `None` if there is no response, or as soon as the broker is
-/// fenced. A fenced broker's coordinators move to other brokers, so waiting for the timeout would only delay producers.
+/// Sends a request to the coordinators of a broker. Returns `None` if there is no response. Stops waiting as soon as
+/// that broker is fenced: its coordinators move to other brokers, so waiting for the timeout would only delay
+/// producers.
 async fn send(
     node: &Node,
     broker: &CoordinatorBroker,

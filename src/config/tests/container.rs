@@ -75,8 +75,8 @@ fn a_zookeeper_in_the_same_container_becomes_a_quorum_of_one() {
     assert_eq!(found["controller.quorum.voters"], "7@127.0.0.1:9094");
     let config = NodeConfig::from_settings(found).unwrap();
     assert!(config.is_broker && config.is_controller);
-    // A ZooKeeper on another host must be rejected. Several brokers may share it, and each would become a separate
-    // single-node cluster.
+    // A ZooKeeper on another host must be rejected. Several brokers may share it; if it were accepted, each of them
+    // would become a separate single-node cluster.
     assert!(
         settings_with("zookeeper:2181")
             .unwrap_err()

@@ -112,7 +112,7 @@ fn attempt(node: &NodeConfig, kind: &str, name: &str, changes: &str) -> Result<(
     for part in changes.split(',') {
         match part.split_once('=') {
             Some((key, value)) => drop(new.insert(key.to_owned(), value.to_owned())),
-            // The comma was inside a value, so append this part to it. Such fixture lines set only one key.
+            // This part continues a value that contains a comma. Such fixture lines set only one key.
             None => new.values_mut().for_each(|value| *value = format!("{value},{part}")),
         }
     }

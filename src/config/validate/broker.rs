@@ -31,8 +31,8 @@ pub fn validate_broker_configs(node: &NodeConfig, new: &Settings, per_broker: bo
 }
 
 /// Validates each dynamic broker config in isolation. The key must be updatable at the requested level (per-broker or
-/// cluster-wide), and the value must have the right type and pass the key's validator. Unknown names are accepted, as
-/// plug-ins may define them.
+/// cluster-wide), and the value must have the right type and pass the key's validator. Keys that Kafka does not define
+/// are accepted, because plug-ins may define them.
 ///
 /// # Errors
 /// `INVALID_REQUEST`, the code that Kafka's brokers return (KAFKA-13609).

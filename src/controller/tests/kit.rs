@@ -143,7 +143,8 @@ pub(super) fn create(topics: Vec<NewTopic>) -> Event {
     Event::CreateTopics(CreateTopics { topics, validate_only: false, seed: 1 })
 }
 
-/// Returns an IncrementalAlterConfigs event; each entry of `ops` is (key, operation, value).
+/// Returns an IncrementalAlterConfigs event. `kind` is the resource type: 2 topic, 4 broker, 16 client metrics, 32
+/// group. Each entry of `ops` is (key, operation, value); the operations are 0 SET, 1 DELETE, 2 APPEND, 3 SUBTRACT.
 pub(super) fn alter(kind: i8, name: &str, ops: &[(&str, i8, Option<&str>)]) -> Event {
     let change = |(name, operation, value): &(&str, i8, Option<&str>)| ConfigChange {
         name: (*name).into(),
@@ -169,7 +170,8 @@ pub(super) fn pass_seconds(script: &mut Script, seconds: i64, alive: &[i32]) {
     }
 }
 
-/// Advances the clock by 7 seconds (less than the session timeout) without any heartbeat from `broker`.
+/// Advances the clock by 7 seconds without any heartbeat from `broker`. That is long enough for a new incarnation on
+/// the same disk to be allowed to register, but shorter than the session timeout.
 pub(super) fn go_silent(script: &mut Script, broker: i32) {
     let brokers = &script.shard.latest().brokers;
     let others = brokers.values().filter(|it| !it.fenced && it.broker_id != NodeId(broker));

@@ -7,7 +7,7 @@ use model::{ErrorCode, LeaderEpoch, NodeId, PartitionEpoch, PartitionIndex, Topi
 use crate::ApiError;
 use crate::placement::{default_directory, has_uncordoned_dir};
 
-/// Returns the replicas on active brokers, which form the initial ISR.
+/// Returns the initial ISR: the replicas on active brokers, that is, neither fenced nor in controlled shutdown.
 pub(super) fn active_replicas(image: &Image, replicas: &[NodeId]) -> Vec<NodeId> {
     replicas.iter().copied().filter(|id| image.is_active(*id)).collect()
 }
@@ -35,8 +35,8 @@ pub(super) fn partition(
     }
 }
 
-/// Validates the manual assignment of one partition. If the topic has other partitions, the number of replicas must
-/// equal their `replication_factor`.
+/// Validates the manual assignment of one partition. If `replication_factor` is given, the number of replicas must
+/// equal it. It is the replica count of the topic's other partitions.
 pub(crate) fn check_manual(
     image: &Image,
     replicas: &[NodeId],

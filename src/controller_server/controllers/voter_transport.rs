@@ -70,7 +70,7 @@ impl Transport for VoterTransport {
         Box::pin(async move {
             let (connection, receiver) = queued?;
             // If the caller times out, this future is dropped and the guard retires the connection: later messages use
-            // a new one. Messages in flight stay on the old one.
+            // a new connection. Messages in flight stay on the old connection.
             let mut guard = RetireOnTimeout { voter_channel, connection: Some(connection) };
             let response = receiver.await;
             guard.connection = None;

@@ -29,8 +29,8 @@ const ACCEPTED_MS: u64 = 5_000;
 /// History of the broker's connections.
 #[derive(Clone, Copy, Default)]
 struct ConnectionHistory {
-    /// The broker closed a connection and then refused one. Any process that listens at its address after that is a new
-    /// incarnation.
+    /// True if the broker closed a connection and then refused a new one. Any process that listens at its address after
+    /// that is a new incarnation.
     is_dead: bool,
     /// The quorum epoch in which this node, as the active controller, last reported the broker's death.
     reported_in: Option<LeaderEpoch>,
@@ -140,8 +140,8 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                 // Report the disconnect again before the refusal: a heartbeat that was in flight may have cleared the
                 // earlier evidence.
                 if history.refused_since {
-                    // Notify the quorum too, so that an election starts sooner if the dead process was the quorum
-                    // leader.
+                    // Notify the quorum too. In combined mode the dead process may have been the quorum leader, and an
+                    // election then starts sooner.
                     quorum.suspect(broker.broker_id);
                     report(Evidence::Disconnected).await;
                 }

@@ -19,7 +19,7 @@ pub(crate) enum GroupState {
     PreparingRebalance,
     /// All members have joined; the group leader has to send the assignment.
     CompletingRebalance,
-    /// All members have their assignments.
+    /// The group leader has sent the assignment.
     Stable,
 }
 
@@ -187,7 +187,7 @@ impl ClassicGroup {
     }
 
     /// Removes a member or a pending member id. A member's parked requests fail with UNKNOWN_MEMBER_ID, and `reason` is
-    /// added to the group's history.
+    /// added to the group's rebalance history.
     pub(super) fn remove(&mut self, ctx: &mut GroupContext<'_>, id: &str, reason: &str) {
         if let Some(mut member) = self.members.shift_remove(id) {
             ctx.out.explain(&self.id, member.names(), reason);

@@ -145,8 +145,8 @@ impl ClassicGroup {
         }
         ctx.set_timer(&self.id, Timer::Session(id.clone()), NEW_MEMBER_JOIN_TIMEOUT_MS);
         let topics = self.topics_in(&request.protocols);
-        // Record the join in the group's history. Omit the client's reason if it contains the new member id: that is
-        // just the Java client saying that it rejoins after MEMBER_ID_REQUIRED (KIP-394).
+        // Record the join in the group's rebalance history. Omit the client's reason if it contains the new member id.
+        // Such a reason only says that the Java client rejoins after MEMBER_ID_REQUIRED (KIP-394).
         let reason = request.reason.as_deref().filter(|reason| !reason.contains(&*id));
         let names = [&id, request.client_id.as_str(), &request.client_host];
         let joined = event(names, &with_reason("joined", reason));
@@ -221,8 +221,8 @@ impl ClassicGroup {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Adds the rejoin of a member to the group's history, if the rejoin changes the subscription or causes the
-    /// rebalance. `unchanged` is true if the member's protocols have not changed.
+    /// Adds the rejoin of a member to the group's rebalance history, if the rejoin changes the subscription or causes
+    /// the rebalance. `unchanged` is true if the member's protocols have not changed.
     fn explain_rejoin(&self, ctx: &mut GroupContext<'_>, request: &JoinGroup, unchanged: bool) {
         let Some(member) = self.members.get(request.member.as_str()) else { return };
         let topics = if unchanged { None } else { self.topics_in(&request.protocols) };

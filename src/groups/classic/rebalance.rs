@@ -80,7 +80,8 @@ impl ClassicGroup {
         ctx.set_timer(&self.id, Timer::Join, self.rebalance_timeout_ms());
     }
 
-    /// Completes the join phase if all members have joined. An initial rebalance always waits for its deadline.
+    /// Completes the join phase if all members have joined. The first rebalance of a previously empty group is an
+    /// exception: it always waits for its deadline.
     pub(super) fn complete_if_all_joined(&mut self, ctx: &mut GroupContext<'_>) {
         if self.state == GroupState::PreparingRebalance
             && self.previous_state != GroupState::Empty

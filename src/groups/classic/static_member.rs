@@ -53,7 +53,8 @@ impl ClassicGroup {
                     joined.skip_assignment = self.is_leader(&new);
                 } else {
                     // The client does not support `skip_assignment`. Send it the leader's member id from before the
-                    // replacement, so that it does not act as the leader and compute an assignment.
+                    // replacement. That id never equals the member's new id, so the client does not act as the leader
+                    // and computes no assignment.
                     joined = JoinGroupResult { leader, members: vec![], ..joined };
                 }
                 ctx.respond(to, Response::JoinGroup(joined));

@@ -39,8 +39,8 @@ impl Groups {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let id = request.group.as_str().into();
-        // Tell the member to rejoin if it is behind the assignment epoch. A member that is revoking partitions is
-        // exempt: it rejoins anyway when it is done.
+        // Make the member rejoin if it is behind the assignment epoch. A member that is revoking partitions is exempt:
+        // it rejoins anyway when it is done.
         if group.assignment_epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
             self.start_rejoin_timer(now, &id, &member);
             return Err(ErrorCode::RebalanceInProgress);
@@ -71,8 +71,8 @@ impl Groups {
         };
         let id = request.group.as_str().into();
         self.start_session(now, &id, &member);
-        // Only ConsumerGroupHeartbeat and JoinGroup compute a target assignment. If all members are classic, one of
-        // them has to rejoin to trigger the computation, so ask this one.
+        // Only ConsumerGroupHeartbeat and JoinGroup compute a target assignment. If all members are classic, only a
+        // rejoin can trigger the computation, so make this member rejoin.
         let needs_target = group.classic_members() == group.len()
             && (self.is_target_due(wall, &request.group, group) || self.have_topics_changed(&id, group));
         let must_rejoin = needs_target

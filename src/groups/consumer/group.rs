@@ -18,7 +18,8 @@ pub struct ConsumerGroup {
     pub epoch: i32,
     /// The hash of the subscribed topics' metadata at the group epoch (KIP-1101).
     pub metadata_hash: i64,
-    /// True if the group still has a partition metadata record, written by Kafka before 4.1, that needs a tombstone.
+    /// True if the group still has a partition metadata record that needs a tombstone. Kafka wrote such records before
+    /// version 4.1.
     pub has_partition_metadata: bool,
     /// The epoch of the target assignment; -1 if the target was deleted.
     pub assignment_epoch: i32,

@@ -136,7 +136,7 @@ fn dynamic_member(group: &ConsumerGroup, request: &ConsumerGroupHeartbeat) -> Re
     }
 }
 
-/// Returns the static member that a request identifies. A join with a new member id replaces the old member if that
+/// Returns the static member that a request identifies. A join with a new member id replaces the old member if the old
 /// member has left or uses the classic protocol. Otherwise, such a join fails with UNRELEASED_INSTANCE_ID.
 fn static_member(draft: &mut Draft, request: &ConsumerGroupHeartbeat, instance: &str) -> Result<Member, ApiError> {
     let member = draft.group.static_member(instance).cloned();

@@ -80,7 +80,8 @@ impl Groups {
         self.write_draft(now, draft, out);
     }
 
-    /// Fences a member that missed a deadline, such as its session timeout. `reason` goes into the group's history.
+    /// Fences a member that missed a deadline, such as its session timeout. `reason` goes into the group's rebalance
+    /// history.
     pub(crate) fn on_member_deadline(
         &mut self,
         state: &State,

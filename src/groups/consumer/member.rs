@@ -57,7 +57,7 @@ pub enum MemberState {
     UnrevokedPartitions,
     /// The member waits for partitions that other members have not revoked yet.
     UnreleasedPartitions,
-    /// A state written by a later version of Kafka: the member has to rejoin.
+    /// An unrecognized state, written by a newer version of Kafka. The member has to rejoin.
     Unknown,
 }
 
@@ -109,7 +109,7 @@ impl Member {
         self.state == MemberState::Stable && self.epoch == epoch
     }
 
-    /// Returns the member id, the `client.id` and the address, for the history of the group.
+    /// Returns the member id, the `client.id` and the address, for the group's rebalance history.
     pub(crate) fn names(&self) -> [&str; 3] {
         [&self.id, &self.client_id, &self.client_host]
     }

@@ -23,7 +23,7 @@ pub(crate) struct Draft {
     pub records: Vec<Record>,
     /// True if the metadata hash was computed from the current topics.
     pub topics_checked: bool,
-    /// The events to add to the group's history.
+    /// The events to add to the group's rebalance history, which explains why the group rebalanced.
     pub events: Vec<GroupEvent>,
 }
 

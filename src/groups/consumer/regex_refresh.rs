@@ -56,8 +56,8 @@ impl Groups {
         }
     }
 
-    /// Writes records with the matched topics, and bumps the group epoch if the matches have changed. Skips expressions
-    /// without subscribers.
+    /// Writes a record for each expression, listing the topics that it matched. Bumps the group epoch if the matches
+    /// have changed. Skips expressions without subscribers.
     pub(crate) fn on_regexes_resolved(
         &mut self,
         state: &State,

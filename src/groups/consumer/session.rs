@@ -88,7 +88,8 @@ impl Groups {
                 self.timers.cancel(&draft.id, timer);
             }
         } else if next.epoch != member.epoch {
-            // Cancel any revocation timer that was set when the group was loaded: it applied to the old epoch.
+            // A classic member gets a revocation timer only when the group is loaded. Cancel that timer, because it
+            // applied to the member's old epoch.
             self.timers.cancel(&draft.id, Timer::Revocation(next.id.clone()));
         }
         Ok(next)
@@ -110,8 +111,8 @@ impl Groups {
         config.unwrap_or(self.settings.consumer.session_timeout_ms)
     }
 
-    /// Starts the member timers that are not running yet. Called after the group is loaded, and after a rejected append
-    /// is rolled back, which may restore members.
+    /// Starts the member timers that are not running yet. Called after the group is loaded. Also called after a
+    /// rejected append, because the rollback may restore members that were removed.
     pub(crate) fn load_consumer_group(&mut self, now: Timestamp, id: &GroupId, group: &ConsumerGroup) {
         let session_deadline = now.plus_ms(self.session_timeout_ms(id).into());
         for member in group.members() {

@@ -9,7 +9,8 @@ use crate::{ClusterView, Group, GroupId, State};
 /// The soft state of all consumer groups. It can be rebuilt at any time.
 #[derive(Debug)]
 pub(crate) struct SoftState {
-    /// The value of `ClusterView::changes` when each group's metadata hash was last computed.
+    /// For each group, the version of the topics ([`ClusterView::changes`]) from which its metadata hash was last
+    /// computed.
     checked_topics: BTreeMap<GroupId, (i64, u64)>,
     /// Groups with a refresh of regular expressions in progress.
     pub(crate) refreshing_regexes: BTreeSet<GroupId>,

@@ -19,8 +19,8 @@ const REFRESH_AT_MOST_EVERY_MS: i64 = 10_000;
 pub(crate) struct RegexChange {
     /// True if the member's regular expression has changed.
     pub changed: bool,
-    /// True if the topics of the new expression are known, or the member has dropped its expression. A new target
-    /// assignment can then be computed at once.
+    /// True if the topics of the new expression are known, or the member has dropped its expression. In both cases, a
+    /// new target assignment can be computed without waiting for a refresh.
     pub resolved: bool,
     /// True if the group's expressions must be refreshed now.
     pub refresh: bool,
@@ -88,8 +88,8 @@ impl Groups {
         due && !subscribed.is_empty()
     }
 
-    /// Adds a member's join or changed subscription to the group's history. `old` and `before` are the member and the
-    /// group before the request. `client_reason` is the reason that the client gave for joining (KIP-800).
+    /// Adds a member's join or changed subscription to the group's rebalance history. `old` and `before` are the member
+    /// and the group before the request. `client_reason` is the reason that the client gave for joining (KIP-800).
     pub(crate) fn explain_subscription(
         before: &ConsumerGroup,
         (old, new): (&Member, &Member),

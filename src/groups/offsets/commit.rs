@@ -75,8 +75,9 @@ impl Groups {
         })
     }
 
-    /// Validates the committer. If the group does not exist, a commit without a generation is allowed and creates a
-    /// simple group (one that only stores offsets). A commit with a generation fails with `unknown_group_error`.
+    /// Validates the committer. If the group does not exist, a commit with a generation fails with
+    /// `unknown_group_error`. A commit without a generation creates the missing group as a simple group, which only
+    /// stores offsets.
     fn validate_commit(
         &self,
         state: &State,
@@ -126,7 +127,7 @@ impl Groups {
         out: &mut Decision,
         record: impl Fn(OffsetCommitKey, Option<OffsetCommitValue>) -> Record,
     ) -> Result<Vec<RejectedOffset>, ErrorCode> {
-        // Check the size before building the records: each copies the group id, so they could use a lot of memory.
+        // Check the size first: every record copies the group id, so building the records could use a lot of memory.
         if !self.offsets_fit_in_batch(group, &topics) {
             return Err(ErrorCode::UnknownServerError); // A commit is atomic, so it cannot be split across batches.
         }

@@ -6,7 +6,7 @@ use super::CommittedOffset;
 use crate::{FetchedOffset, FetchedTopic, Group, Groups, OffsetFetch, State};
 
 impl Groups {
-    /// Returns committed offsets. An unknown group is not an error: it simply has no offsets.
+    /// Returns committed offsets. A group that does not exist is not an error: it simply has no offsets.
     pub(crate) fn offset_fetch(&self, state: &State, request: &OffsetFetch) -> Result<Vec<FetchedTopic>, ErrorCode> {
         match state.group(&request.group) {
             None | Some(Group::Classic(_)) => {}
@@ -53,8 +53,8 @@ impl Groups {
     }
 }
 
-/// Returns true if an offset belongs to the requested topic, not to an earlier one of the same name. If either id is
-/// unknown, a matching name is enough.
+/// Returns true if an offset belongs to the requested topic, not to an earlier one of the same name. If either topic id
+/// is zero (not known), a matching name is enough.
 fn is_same_topic(committed: TopicId, wanted: TopicId) -> bool {
     committed.is_zero() || wanted.is_zero() || committed == wanted
 }

@@ -203,7 +203,8 @@ impl World {
     }
 
     fn event(&mut self, event: Event) {
-        // Expiration deletes only empty groups, so no membership request has to wait for their tombstones.
+        // Expiration deletes only groups without members. Membership requests therefore need not wait until those
+        // groups' tombstones are committed.
         let concerns_members = !matches!(event, Event::Expire);
         let clocks = Clocks { steady: Timestamp(self.now), wall: Timestamp(self.now + self.wall) };
         let Output { append, effects } = self.shard.on_event(clocks, event);
@@ -336,7 +337,7 @@ impl World {
     }
 
     /// Moves the coordinator away and back. Uncommitted records are lost. Asserts that each pending request is parked
-    /// in the shard or in a group, so that the broker could respond to it with an error.
+    /// in the shard or in a group. A real broker would find the request there and respond with an error.
     fn move_away_and_back(&mut self) {
         let failed = self.shard.on_resigned();
         self.failed(failed);

@@ -212,8 +212,9 @@ fn a_fetch_of_stable_offsets_waits_until_pending_ones_are_replicated() {
     let check = TransactionCheck::Ongoing;
     let commit = TxnOffsetCommit { group, producer: producer(1), member, instance, generation, topics, check };
     assert_eq!(send(Request::TxnOffsetCommit(commit)), []);
-    // The fetch must wait until the pending offset is replicated. Otherwise the partition's next owner would start at
-    // the old offset, and reprocess records whose transaction then commits.
+    // The fetch must wait until the pending offset is replicated. If the fetch returned the old offset, the consumer
+    // that takes over the partition would start there. If the transaction then commits, its input records would be
+    // processed twice.
     let topic = FetchTopic { name: "t".into(), id: model::Uuid::ZERO, partitions: vec![PartitionIndex(0)] };
     let fetch = OffsetFetch { topics: Some(vec![topic]), ..stable_fetch() };
     assert_eq!(send(Request::OffsetFetch(fetch.clone())), []);

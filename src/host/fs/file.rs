@@ -141,7 +141,7 @@ impl File {
         self.set_len(len.max(self.len()?))
     }
 
-    /// Locks the file for this handle until it is closed; returns false if another handle or process holds the lock.
+    /// Locks the file until this handle is closed; returns false if another handle or process holds the lock.
     ///
     /// Takes two locks. The `flock` lock excludes other handles, even within this process. The POSIX `fcntl` lock
     /// excludes Apache Kafka, whose `FileLock` uses `fcntl` too. The `fcntl` lock is released when the process closes

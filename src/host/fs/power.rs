@@ -11,8 +11,8 @@
 //! - Each page of unsynced data may survive or be lost. A file may end anywhere between its old and its new
 //!   length, with zeros where pages are missing. The length is journaled too: if a journal entry is lost, so is any
 //!   growth of a file after that entry.
-//! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a name in
-//!   an unsynced directory may therefore be missing although later changes are present.
+//! - POSIX guarantees that a new name is durable only after its directory was synced. With [`Names::Posix`], a new name
+//!   in an unsynced directory may therefore be lost even if later changes survive.
 
 mod content;
 

@@ -33,7 +33,7 @@ where
     let runtime = Handle::current();
     match &*POOL {
         // Use `POOL` only from a multi-threaded runtime. A single-threaded one may have a paused clock, as in tests.
-        // While the call ran in `POOL`, the caller's runtime would look idle, and Tokio would auto-advance its clock.
+        // If such a runtime used `POOL`, it would look idle during the call, and Tokio would auto-advance its clock.
         Some(pool) if runtime.runtime_flavor() != RuntimeFlavor::CurrentThread => {
             let call = system::inherit_call(call);
             pool.spawn_blocking(move || {

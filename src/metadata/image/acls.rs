@@ -12,7 +12,7 @@ use crate::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Acls {
     records: Map<Uuid, Arc<AccessControlEntryRecord>>,
-    /// The same ACLs, sorted. The key includes the id because the log may contain one ACL under several ids.
+    /// The ACLs of `records`, sorted. The key includes the id because the log may contain one ACL under several ids.
     sorted: Map<(Acl, Uuid), ()>,
 }
 

@@ -32,8 +32,8 @@ pub struct Partition {
     pub adding_replicas: Vec<NodeId>,
     /// The eligible leader replicas: outside the ISR, but with all committed records (KIP-966).
     pub elr: Vec<NodeId>,
-    /// Despite its name (`lastKnownElr`), the last known leader of a leaderless partition. That broker is elected as a
-    /// last resort if both the ISR and the ELR are empty.
+    /// The last known leader of a leaderless partition. That broker is elected as a last resort if both the ISR and the
+    /// ELR are empty. The field's misleading name comes from Kafka (`lastKnownElr`).
     pub last_known_elr: Vec<NodeId>,
     /// The leader, or [`NodeId::NONE`].
     pub leader: NodeId,
@@ -184,7 +184,7 @@ impl Partition {
     }
 }
 
-/// Returns the directory of each replica. Records from older clusters list none; every replica then gets
+/// Returns the directory of each replica. If the record lists no directories, as in older clusters, every replica gets
 /// `MIGRATING_DIR`.
 fn directories(listed: &[Uuid], replica_count: usize) -> Vec<Uuid> {
     if listed.iter().all(|directory| *directory == Uuid::MIGRATING_DIR) {

@@ -112,8 +112,8 @@ pub(super) fn reader<'a>(codec: Compression, bytes: &'a [u8]) -> Result<Box<dyn 
             let failed = |_| BatchError::Decompress(codec);
             let mut decoder = zstd::stream::read::Decoder::with_buffer(bytes).map_err(failed)?;
             if !has_wide_window(bytes) {
-                // `streaming_limit` checks the window of the first frame only. A later frame with a window above 8 MiB
-                // would bypass that check, so make the decoder reject such frames.
+                // `streaming_limit` looks only at the first frame, whose window is at most 8 MiB here. Make the decoder
+                // reject any later frame with a larger window, because that frame would escape the limit.
                 decoder.window_log_max(WINDOW_LOG).map_err(failed)?;
             }
             Box::new(decoder)

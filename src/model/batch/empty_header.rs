@@ -1,4 +1,4 @@
-//! The header of a batch without records, which compaction keeps so that a producer's last sequence number stays known
+//! The header of a batch without records. Compaction keeps such a header to preserve a producer's last sequence number
 //! (`DefaultRecordBatch.writeEmptyHeader`).
 
 use super::header::{ATTRIBUTES_AT, CRC_AT};

@@ -83,8 +83,8 @@ impl<'a> Batch<'a> {
     pub fn first(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let length = length_of(bytes)?;
         let magic = *bytes.get(MAGIC_AT).ok_or(BatchError::Truncated)? as i8;
-        // Report errors in the same order as Kafka (`ByteBufferLogInputStream`): invalid magic, incomplete batch, old
-        // magic.
+        // Report errors in the same order as Kafka (`ByteBufferLogInputStream`): a magic value that does not exist,
+        // then an incomplete batch, then an old magic value (0 or 1).
         if !(0..=2).contains(&magic) {
             return Err(BatchError::Magic(magic));
         }

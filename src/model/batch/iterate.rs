@@ -25,7 +25,8 @@ pub struct PartialRecord {
 /// bytes are left over.
 ///
 /// Compressed records are decompressed as a stream, so memory use depends on the codec's window or block size. `limit`
-/// is their maximum decompressed size. It is capped at 32 MiB for a zstd frame with a window above 8 MiB.
+/// is the maximum decompressed size of the records. A zstd frame with a window above 8 MiB is also limited to 32 MiB of
+/// output.
 ///
 /// # Errors
 /// [`BatchError::Records`] for malformed records, [`BatchError::TooLarge`] when they exceed `limit` bytes,

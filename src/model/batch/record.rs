@@ -122,8 +122,8 @@ pub fn payload<'a>(batch: &Batch<'a>, limit: usize) -> Result<Payload<'a>, Batch
 }
 
 impl Payload<'_> {
-    /// Returns an iterator over the records, which ends after the first error. Too few records, and bytes after the
-    /// last one, are errors too.
+    /// Returns an iterator over the records, which ends after the first error. The iterator also yields an error if
+    /// there are fewer records than the header declares, or if bytes follow the last record.
     pub fn records(&self) -> Records<'_> {
         Records { left: Some(self.count), cursor: Cursor { rest: &self.bytes } }
     }

@@ -144,7 +144,8 @@ async fn a_few_addresses_cannot_take_all_handshake_slots() {
     for host in [[2; 6], [3; 6], [4; 6]].concat() {
         silent.push(client_at(host).await);
     }
-    // The second honest client has to wait for the handshake slot of the first.
+    // Two well-behaved clients connect from the same address. The second has to wait for the first one's handshake
+    // slot.
     for mut honest in [client_at(5).await, client_at(5).await] {
         honest.write_all(&[HELLO]).await.unwrap();
         send(&mut honest, b"hello").await;

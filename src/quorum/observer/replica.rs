@@ -89,7 +89,8 @@ impl LogReplica {
             .map_err(|invalid| ApplyError::BadResponse(invalid.to_string()))?;
         let mut state_machine = self.state_machine.lock();
         state_machine.append_uncommitted(&batches)?;
-        // The leader found no divergence at the fetch position, so commit everything below its high watermark.
+        // The leader found no divergence at the fetch position, so the local log matches the leader's. All local
+        // records below the leader's high watermark are therefore committed.
         let applied = state_machine.commit_upto(committed)?.then(|| state_machine.applied());
         drop(state_machine);
         if let Some(applied) = applied {
@@ -159,7 +160,8 @@ impl LogReplica {
         let new = QuorumState {
             leader,
             epoch,
-            // Keep any vote that this node cast in this epoch as a controller, so that it cannot vote twice.
+            // This node may have had the controller role earlier in this epoch. Keep any vote that it cast then, so
+            // that it cannot vote twice.
             voted: same_epoch.map_or(NodeId::NONE, |state| state.voted),
             voted_directory: same_epoch.map_or(DirectoryId::ZERO, |state| state.voted_directory),
             static_voters: (!dynamic).then(|| self.static_voters.clone()),

@@ -7,7 +7,7 @@
 //!
 //! A voter that receives heartbeats denies pre-votes, so a leader that reaches only a minority could block the election
 //! of its successor. Such a leader therefore alternates between sending heartbeats and pausing for the length of an
-//! election. The heartbeats never stop for good, because their responses show when the majority is back.
+//! election. It never stops for good, because it needs the responses to learn when a majority is reachable again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -83,8 +83,8 @@ async fn send(
 ) {
     let (sent_at, last) = (clock::monotonic(), journal.last());
     match peers.request(target, &Message::Append(beat), peers.timeout_ms(target)).await {
-        // Another election has taken place. These heartbeats bypass openraft, so make it send one of its own: it gets
-        // the same response and steps down.
+        // Another election has taken place. openraft does not see this response, because these heartbeats bypass it.
+        // Make openraft send a heartbeat of its own, so that it gets the same response and steps down.
         Ok(Message::AppendResponse(AppendEntriesResponse::HigherVote(_))) => {
             let _ = raft.trigger().heartbeat().await;
         }

@@ -139,8 +139,8 @@ impl Journal {
         memory.entries.last_key_value().map_or(memory.base.0, |(_, stored)| Some(stored.entry.log_id))
     }
 
-    /// Returns true if the last entry, purged or not, is from the leader's term or a later one. An entry from the
-    /// leader's term proves that all earlier entries match the leader's too.
+    /// Returns true if the last entry, purged or not, is from the leader's term or a later one. If the journal has an
+    /// entry from the leader's term, all entries up to that one match the leader's (Raft's log matching property).
     pub(crate) fn has_entries_since(&self, leader: &super::Vote) -> bool {
         self.last().is_some_and(|last| super::term(&last) >= leader.leader_id.term)
     }

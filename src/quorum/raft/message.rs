@@ -29,8 +29,8 @@ pub enum MessageError {
     /// The sender is not a voter, or its directory id differs from the one in the VotersRecord.
     #[error("the sender is not a voter")]
     NotAVoter,
-    /// The message's term is implausibly high. Terms must fit in Kafka's 31-bit leader epochs, so accepting it could
-    /// leave no terms for future elections.
+    /// The message's term is implausibly high. Terms must fit in Kafka's 31-bit leader epochs, so accepting such a term
+    /// could leave no terms for future elections.
     #[error("term {term} is too far ahead of the latest known term, {known}")]
     TermTooHigh {
         /// The term of the message.
@@ -77,7 +77,8 @@ pub(crate) enum Message {
         bytes: Bytes,
         done: bool,
     },
-    /// The responder's latest vote, and the number of snapshot bytes received (`u64::MAX` once installed).
+    /// The responder's latest vote (its term and leader), and the number of snapshot bytes received. The number is
+    /// `u64::MAX` once the snapshot is installed.
     SnapshotResponse {
         vote: Vote,
         received: u64,

@@ -59,8 +59,8 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 impl PeerClient {
-    /// Sends a snapshot of the current metadata, unless a transfer is in progress. Losing the leadership
-    /// cancels the transfer.
+    /// Sends the whole log, in the form of a snapshot of the current metadata. Does nothing if a transfer is already in
+    /// progress. Losing the leadership cancels the transfer.
     fn send_whole_log(&mut self, vote: Vote) {
         while self.log_transfer.try_join_next().is_some() {}
         if !self.log_transfer.is_empty() {

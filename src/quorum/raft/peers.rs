@@ -57,7 +57,7 @@ struct LeaderContact {
 pub(crate) struct FollowerState {
     /// Send time of the latest request that the follower responded to.
     pub(crate) at: Instant,
-    /// Wall-clock time of its latest response, for DescribeQuorum.
+    /// Wall-clock time of its latest response. DescribeQuorum reports this as the last fetch time.
     pub(crate) fetched: Timestamp,
     /// The last time it had the leader's whole log.
     pub(crate) caught_up: Option<Timestamp>,

@@ -1,7 +1,8 @@
 //! openraft's async runtime: uses `host` for tasks, timers and random numbers, and disables message timeouts.
 //!
-//! openraft gives up on any message, however large, that gets no response within the heartbeat interval.
-//! [`super::Peers`] instead chooses a timeout for each message, based on its size and the link that carries it.
+//! With those timeouts, openraft would give up on any message, however large, that gets no response within the
+//! heartbeat interval. Instead, [`super::Peers`] chooses a timeout for each message, based on its size and the link
+//! that carries it.
 
 use std::time::Duration;
 

@@ -204,7 +204,7 @@ impl Server {
         }
         let mut incoming = self.incoming.lock().await;
         // If this voter's log or the leader's is unconfirmed (see `diverges`), adopt the leader's log and restart. If
-        // that has already happened, report the snapshot as fully received.
+        // this voter already has the leader's log, just report the snapshot as fully received.
         let adopt = !mark.is_confirmed() || self.state_machine.lock().is_unconfirmed();
         if adopt && (mark.id == self.journal.base().0 || self.journal.has_entries_since(&vote)) {
             return Ok(Message::SnapshotResponse { vote, received: u64::MAX });

@@ -379,7 +379,8 @@ async fn an_observer_fetch_returns_batches_or_a_diverging_epoch() {
     let epoch = leader.status().epoch;
     let at_end = leader.fetch(leader.status().end, epoch, 1 << 20).unwrap();
     assert_eq!(at_end.fetched, Fetched::Batches(Bytes::new()));
-    // An observer gets a diverging epoch if it fetches beyond the leader's log end, or with an unknown epoch.
+    // An observer gets a diverging epoch if it fetches beyond the leader's log end, or with an epoch that the leader's
+    // log does not have.
     let ahead = leader.fetch(leader.status().end.plus(5), epoch, 100).unwrap();
     assert_eq!(ahead.fetched, Fetched::Diverging { epoch, end: leader.status().end });
     let unknown = leader.fetch(Offset(3), LeaderEpoch(epoch.0 + 7), 100).unwrap();

@@ -264,7 +264,7 @@ async fn a_voter_whose_snapshot_is_ahead_of_its_log_joins_the_others() {
     voters.converge(&names(&full)).await;
 }
 
-/// The state that another program's quorum leaves behind after a random, valid Raft history.
+/// The state that another program's quorum leaves behind after random elections and appends that obey Raft's rules.
 struct ForeignQuorum {
     logs: [Vec<TopicRecord>; 3],
     epochs: [i32; 3],

@@ -1,5 +1,5 @@
-//! Three voters in one process, on a network that can lose, delay and repeat messages. Each voter has its own
-//! directory and clock. The clocks are a week apart.
+//! Test helpers: three voters in one process, on a network that can lose, delay and repeat messages. Each voter has its
+//! own directory and clock. The clocks are a week apart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -265,7 +265,8 @@ impl Cluster {
         let _ = task.await;
         let _ = quorum.parts.running().raft.shutdown().await;
         // Wait for the state machine's task to end, so that it cannot write to the directory after a restart. The task
-        // cannot be awaited, but it holds a reference to the publisher, so wait until only `quorum` holds one.
+        // cannot be awaited, but it holds a reference to the publisher. It has ended once `quorum` holds the only
+        // remaining reference.
         while Arc::strong_count(&quorum.parts.publisher) > 1 {
             task::yield_now().await;
         }

@@ -430,7 +430,8 @@ async fn truncation_ends_at_a_batch_boundary() {
     let (first, lost, also_lost) = (batch(0, 1, &["a", "b"]), batch(2, 3, &["c", "d"]), batch(4, 3, &["e"]));
     let written = batches(3, 2, &[&first, &lost, &also_lost]);
     let instead = batch(2, 5, &["instead"]);
-    // Try a diverging epoch unknown to the observer, one that ends within a batch, and one that ends between batches.
+    // Try three diverging epochs: one that is not in the observer's log, one that ends within a batch, and one that
+    // ends between batches.
     for (diverging_response, position) in
         [(diverging(5, 2, 6), (2, 1)), (diverging(5, 3, 3), (2, 1)), (diverging(5, 3, 4), (4, 3))]
     {

@@ -1,5 +1,6 @@
-//! Random histories of controllers that lose uncommitted records in elections. Despite fetch errors and restarts, an
-//! observer publishes only committed records, in order, and ends up with the controllers' log.
+//! An observer fetches from simulated controllers that go through a *history*: a random sequence of appends, commits
+//! and elections. Elections may lose uncommitted records. Despite fetch errors and restarts, an observer publishes only
+//! committed records, in order, and ends up with the controllers' log.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -6,8 +6,8 @@ use super::progress::Progress;
 use super::{BrokerView, Leader, LeaderEffects};
 
 impl Leader {
-    /// Advances the high watermark to the lowest log end offset of the replicas in the maximal ISR, and of those that
-    /// have caught up and may join it.
+    /// Advances the high watermark to the lowest log end offset of the replicas in the maximal ISR (see
+    /// [`Leader::in_maximal_isr`]). Followers that have caught up and may join the ISR count too.
     ///
     /// Does nothing with fewer than `min.insync.replicas` in the ISR (KIP-966).
     pub(super) fn advance_high_watermark(&mut self, now: Timestamp, brokers: &impl BrokerView) -> LeaderEffects {
@@ -59,7 +59,8 @@ impl Leader {
     }
 
     /// Returns true if a follower outside the ISR has caught up and is eligible to join. The high watermark waits for
-    /// such a follower. If it kept advancing, the follower might never reach it and so never rejoin the ISR.
+    /// such a follower. Otherwise the follower might never reach the high watermark, which it must do to rejoin the
+    /// ISR.
     fn would_join_isr(&self, id: NodeId, progress: &Progress, now: Timestamp, brokers: &impl BrokerView) -> bool {
         progress.is_caught_up(self.end, now, self.lag_max_ms) && self.is_eligible(id, progress, brokers)
     }

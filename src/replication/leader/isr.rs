@@ -47,9 +47,9 @@ pub enum IsrChangeResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PendingIsrChange {
     pub(super) isr_change: IsrChange,
-    /// The replica being added. It holds back the high watermark at once, since the controller may commit the change
-    /// before the leader finds out. A replica being removed holds back the high watermark until the controller accepts
-    /// the change.
+    /// The replica being added; `None` for a shrink. It holds back the high watermark at once, since the controller may
+    /// commit the change before the leader finds out. In a shrink, a replica being removed keeps holding back the high
+    /// watermark until the controller accepts the change.
     pub(super) added: Option<NodeId>,
 }
 
@@ -138,8 +138,9 @@ impl Leader {
     fn propose(&mut self, isr: Vec<NodeId>, added: Option<NodeId>, brokers: &impl BrokerView) -> IsrChange {
         let epoch_of = |id: NodeId| match id == self.broker_id {
             true => brokers.registered(id),
-            // Send broker epoch -1 for a follower that has not fetched from this leader yet. This is safe: if the
-            // controller has since removed it from the ISR, the partition epoch is stale and the change is rejected.
+            // Send broker epoch -1 for a follower that has not fetched from this leader yet. The controller then cannot
+            // check that broker epoch, but this is safe: if it has since removed the follower from the ISR, it rejects
+            // the change for its stale partition epoch.
             false => self.followers.get(&id).and_then(Progress::broker_epoch),
         };
         let isr = isr.into_iter().map(|id| (id, epoch_of(id).unwrap_or(BrokerEpoch(-1)))).collect();

@@ -107,7 +107,7 @@ impl ProducerStateEntry {
     /// Checks the batch's first sequence number. It must be 0 in a new epoch, and otherwise follow the last appended
     /// sequence number.
     ///
-    /// Any sequence number is accepted from a producer whose epoch is unknown: its state may have expired, or its
+    /// Any sequence number is accepted if no epoch is stored for the producer: its state may have expired, or its
     /// records may have been deleted.
     fn check_sequence(&self, batch: &BatchInfo) -> Result<(), ProducerError> {
         let last = self.last_sequence();

@@ -3,7 +3,7 @@
 
 use super::{Credentials, Evaluation, SaslError};
 
-/// Separates the parts of the client's message; sent on its own, it acknowledges an error challenge.
+/// Separates the parts of the client's message. A message with only this character acknowledges an error challenge.
 const SEPARATOR: char = '\x01';
 
 /// The state of an exchange.

@@ -1,9 +1,9 @@
 //! The checkpoints of one log directory, with an in-memory copy of what is on disk.
 //!
-//! Checkpoints are rarely written, so an entry goes stale when its log is truncated. Entries have no topic id, so they
-//! also go stale when a topic is deleted and recreated. In both cases the checkpoint is rewritten before the log's
-//! files change, so that a restart never uses a stale offset. A log whose offsets must be lowered registers a
-//! [`Limit`], and one write applies the pending limits of all logs.
+//! A checkpoint entry can become wrong between two periodic writes. After a truncation, its offset may be too high.
+//! After a topic is deleted and recreated, the entry would apply to the new log, because entries have no topic id. In
+//! both cases the checkpoint is rewritten before the log's files change, so that a restart never uses a wrong offset. A
+//! log whose offsets must be lowered registers a [`Limit`], and one write applies the pending limits of all logs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -77,15 +77,16 @@ impl DirCheckpoints {
         Ok(())
     }
 
-    /// Drops the limit of a deleted log, and returns the checkpoints that still list the log. They must be rewritten
-    /// before a new log of the same name is created.
+    /// Drops the limit of a deleted log, and returns the checkpoints that still list the log. Those checkpoints must be
+    /// rewritten before a new log of the same name is created.
     pub fn forget(&self, at: &TopicPartition) -> Vec<&'static str> {
         let on_disk = self.on_disk.lock();
         self.limits.lock().remove(at);
         on_disk.iter().filter(|(_, offsets)| offsets.contains_key(at)).map(|(name, _)| *name).collect()
     }
 
-    /// Registers a limit for a log, or lowers its pending one. [`DirCheckpoints::apply_limits`] updates the files.
+    /// Registers a limit for a log. If the log already has a pending limit, keeps the lower offsets.
+    /// [`DirCheckpoints::apply_limits`] updates the files.
     pub fn limit(&self, at: &TopicPartition, limit: Limit) {
         let mut limits = self.limits.lock();
         let pending = limits.entry(at.clone()).or_insert(limit);

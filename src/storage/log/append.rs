@@ -54,8 +54,8 @@ impl Log {
     /// is full or `flush.messages` is reached.
     ///
     /// # Errors
-    /// [`AppendError::Producer`] if the producer's epoch or sequence is rejected, [`AppendError::TooLarge`] if the
-    /// batches exceed `segment.bytes`: nothing is appended in either case. [`AppendError::Storage`] if the write or the
+    /// [`AppendError::Producer`] if the producer's epoch or sequence is rejected, and [`AppendError::TooLarge`] if the
+    /// batches exceed `segment.bytes`. In both cases nothing is appended. [`AppendError::Storage`] if the write or the
     /// flush fails.
     pub fn append_as_leader(
         &self,
@@ -195,8 +195,8 @@ impl Log {
         active.set_size(position + bytes);
         let end = last.last().plus(1);
         writer.next_offset = end;
-        // Publish the first unstable offset before the log end offset. Otherwise a follower's fetch could advance the
-        // high watermark in between, which would move the last stable offset into an open transaction.
+        // Publish the first unstable offset before the log end offset. In the opposite order, a follower's fetch could
+        // advance the high watermark in between, which would move the last stable offset into an open transaction.
         self.publish_unstable(writer);
         *self.log_end.write() = LogEnd { end, base: active.base, size: position + bytes };
         Ok(self.appended(first.base, last.last(), append_time))

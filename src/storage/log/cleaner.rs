@@ -150,7 +150,7 @@ struct SegmentGroup {
     /// Index of the segment being read.
     at: usize,
     reader: Option<SegmentReader>,
-    /// The valid offset range for the next batch.
+    /// The range in which the next batch's offsets must lie.
     bounds: Range<Offset>,
     output: Output,
     producers: BTreeMap<ProducerId, LastRecord>,
@@ -487,7 +487,8 @@ impl SegmentGroup {
 
 impl Drop for Cleaning {
     fn drop(&mut self) {
-        // Drop the current stage, which removes its unfinished files, before another compaction can create new ones.
+        // Dropping the current stage removes its unfinished files. Do that before clearing `cleaning`, because the next
+        // compaction may create files with the same names.
         self.stage = Stage::Copy { left: VecDeque::new(), group: None };
         self.log.cleaning.store(false, Ordering::Release);
     }

@@ -129,15 +129,15 @@ impl Log {
                 None => Ok(bytes.clone()),
             }
         });
-        // Discard a read that raced with a truncation: it may mix batches from before and after it.
+        // Discard a read that raced with a truncation: the read may mix old and new batches.
         if self.truncations() == before { read } else { Ok(Bytes::new()) }
     }
 
     fn append_copy(&self, bytes: &[u8], now: Timestamp) -> Result<CopyStep, CopyError> {
         let any_epoch = LeaderEpoch(i32::MAX);
         let appended = match self.append_as_follower(bytes, any_epoch, now) {
-            // The first batch may begin below the log start offset. Restart the empty future log at that batch's base
-            // offset, and append again.
+            // The future log is empty, and the first batch begins below its log start offset. Restart the future log at
+            // that batch's base offset, and append again.
             Err(AppendError::OutOfOrder { offset, end }) if self.start_offset() == end && offset < end => {
                 self.truncate_fully_and_start_at(offset, now).map_err(CopyError::Future)?;
                 self.append_as_follower(bytes, any_epoch, now)

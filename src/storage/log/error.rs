@@ -44,8 +44,8 @@ impl StorageError {
     }
 }
 
-/// Returns whether an error means corrupt or missing bytes, not a failed disk. These error kinds come from parsers and
-/// short reads, never from the operating system.
+/// Returns whether an error means corrupt or missing bytes, not a failed disk. The two error kinds checked here come
+/// from parsers and short reads, never from the operating system.
 pub(super) fn is_corruption(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
 }

@@ -54,7 +54,8 @@ impl Log {
     }
 
     /// Syncs the sealed segments; returns whether any was unsynced. A roll does not sync, so a background thread calls
-    /// this (Kafka's `flush-log` task). That way, only the newest segments are at risk in a crash and need recovery.
+    /// this method (Kafka's `flush-log` task). These syncs ensure that a crash puts only the newest segments at risk,
+    /// and that only they need recovery.
     pub fn flush_sealed(&self) -> Result<bool, StorageError> {
         let has_unflushed = self.has_unflushed_segments();
         if has_unflushed {
@@ -71,8 +72,8 @@ impl Log {
     }
 
     /// Syncs the sealed segments and writes the recovery point to disk. Called before compacted segments are swapped
-    /// in. Otherwise a crash could lose a key's latest record after compaction has removed the older ones. Recovery
-    /// would also mistake compaction gaps above the recovery point for data loss.
+    /// in. Without the sync, a crash could lose a key's latest record after compaction has removed the older ones.
+    /// Without the write, recovery would mistake compaction gaps above the recovery point for data loss.
     pub(super) fn secure_sealed(&self) -> Result<(), CleanError> {
         self.flush_sealed()?;
         let attached = self.checkpoints.read();

@@ -31,7 +31,7 @@ impl Log {
     }
 
     /// Writes out the leader epochs, producer state and indexes, then syncs every unsynced file. This is needed even
-    /// without new records, because the startup after a clean shutdown trusts all files.
+    /// without new records, because a startup that follows a clean shutdown trusts all files.
     fn finish(&self, writer: &mut Writer) -> io::Result<()> {
         let end = self.end_offset();
         self.write_epochs_if_changed(writer)?;

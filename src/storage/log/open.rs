@@ -34,9 +34,9 @@ pub struct OpenOptions {
     pub high_watermark: Offset,
     /// From `cleaner-offset-checkpoint`, if the log is listed there.
     pub cleaner_checkpoint: Option<Offset>,
-    /// The checkpoints of the log directory, and the log's key in them. A truncation must first lower the checkpointed
-    /// offsets, so that none lies past the log end after a crash. `None` for a log that is read in full at every
-    /// startup.
+    /// The checkpoints of the log directory, and the log's key in them. The log lowers its checkpointed offsets before
+    /// each truncation, so that no offset lies past the log end after a crash. `None` for a log that is read in full at
+    /// every startup.
     pub checkpoints: Option<(Arc<DirCheckpoints>, TopicPartition)>,
 }
 
@@ -83,7 +83,7 @@ impl Log {
         let log = Self::assemble(options, partition_dir, topic_id, loaded, now);
         if may_have_gaps {
             // Compaction may have left offset gaps. Flush now, so that the first checkpointed recovery point lies
-            // beyond them. Otherwise the next recovery would mistake them for lost records.
+            // beyond the gaps. The next recovery would mistake a gap above the recovery point for lost records.
             log.flush_sealed()?;
         }
         Ok(log)

@@ -61,7 +61,7 @@ impl Log {
     /// Returns complete batches, starting with the one that contains `from` and ending below `upto`. For `upto`, pass
     /// the log end offset, the high watermark or the last stable offset. The size is limited to `max_bytes`, but
     /// `min_one_batch` always allows the first batch. If `from` is in a gap left by compaction, the slice starts with
-    /// the next batch. Empty if there are no records.
+    /// the first batch after the gap. The slice is empty if the range has no records.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] if `from` is below the log start offset or above the log end offset;
@@ -241,7 +241,7 @@ fn position_of(segment: &Segment, file: &File, upto: Offset, size: u64) -> io::R
     Ok(segment.find(file, upto, size)?.map_or(size, |header| header.position))
 }
 
-/// Returns the end position of the last batch that ends at or before `max`, and the offset after it. `from`, `max`
+/// Finds the last batch that ends at or before `max`. Returns its end position, and the offset after it. `from`, `max`
 /// and `limit` are file positions; only the batches between `from` and `limit` are considered.
 fn whole_batches(segment: &Segment, file: &File, from: u64, max: u64, limit: u64) -> io::Result<(u64, Offset)> {
     let boundary = segment.boundary_before(max)?.max(from);

@@ -88,7 +88,7 @@ impl LogLoader<'_> {
     }
 
     /// Adds the leader epoch of a batch to the epoch cache. The batch takes precedence over `leader-epoch-checkpoint`,
-    /// which after a power cut can be stale and still list truncated epochs.
+    /// because after a power cut that file can be stale and still list truncated epochs.
     fn note_epoch(&mut self, epoch: LeaderEpoch, first: Offset, last: Offset) {
         if epoch.0 >= 0 && self.epochs.latest_epoch().is_some_and(|latest| latest > epoch) {
             let stale = self.epochs.entries().find(|(known, start)| *known > epoch && *start <= last);
@@ -103,8 +103,8 @@ impl LogLoader<'_> {
 }
 
 /// Updates the producer state by replaying the batches from `producers.end_offset()` to `upto`. Calls `at_base`
-/// whenever the replay is at a segment's base offset. Skips corrupt batches, and the rest of a segment after a batch
-/// that cannot be parsed: corruption must not prevent the log from opening.
+/// whenever the replay is at a segment's base offset. Corruption must not prevent the log from opening, so corrupt
+/// batches are skipped. If a batch cannot be parsed at all, the rest of its segment is skipped too.
 pub(super) fn advance(
     producers: &mut Producers,
     segments: &[Arc<Segment>],

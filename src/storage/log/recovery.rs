@@ -70,7 +70,8 @@ pub(super) struct LogLoader<'a> {
     pub(super) dense_end: Option<Offset>,
     /// All records below this offset are flushed, with their indexes.
     recovery_point: Offset,
-    /// False if `leader-epoch-checkpoint` is corrupt or may be incomplete. All segments are then recovered.
+    /// True if recovery may skip the flushed segments. False if `leader-epoch-checkpoint` is corrupt or may be
+    /// incomplete: rebuilding that file needs all segments.
     trust_flushed: bool,
 }
 
@@ -137,8 +138,8 @@ impl<'a> LogLoader<'a> {
             Ok(text) => EpochCache::from_checkpoint(text).map_err(|error| error.to_string()),
         };
         match read {
-            // After an unclean shutdown, distrust an empty or incomplete file: a power cut may have truncated it. An
-            // empty file can also be legitimate, but the two cases look the same.
+            // After an unclean shutdown, distrust an empty or incomplete file: a power cut may have truncated it. A
+            // file that is legitimately empty looks the same, so it is distrusted too.
             Ok(epochs) => {
                 self.trust_flushed =
                     self.options.clean || text.is_ok_and(|text| text.ends_with('\n') && text.lines().count() > 1);
@@ -199,8 +200,8 @@ impl<'a> LogLoader<'a> {
         Ok((Arc::new(Segment::existing(self.partition_dir, base, size, offsets, times, self.now)), is_sound))
     }
 
-    /// Recovers the segments from the one that contains the recovery point onwards, and those with invalid indexes. If
-    /// an unflushed segment is truncated, all later segments are deleted.
+    /// Recovers the segment that contains the recovery point, all later segments, and any segment with invalid indexes.
+    /// If an unflushed segment is truncated, all later segments are deleted.
     fn recover(&mut self, candidates: Vec<(Arc<Segment>, bool)>) -> Result<Vec<Arc<Segment>>, OpenError> {
         let point = if self.options.clean { Offset(i64::MAX) } else { self.options.recovery_point };
         let first_unflushed = candidates.partition_point(|(segment, _)| segment.base <= point).saturating_sub(1);
@@ -246,8 +247,8 @@ impl<'a> LogLoader<'a> {
         Ok(segments)
     }
 
-    /// Lowers the recovery point, in memory and on disk. Call this before rebuilding indexes below it. Otherwise the
-    /// startup after a power cut would trust half-written indexes.
+    /// Lowers the recovery point, in memory and on disk. Call this before rebuilding the indexes of a segment below the
+    /// recovery point. Otherwise a power cut could leave half-written indexes that the next startup would trust.
     fn lower_recovery_point(&mut self, to: Offset) -> io::Result<()> {
         self.recovery_point = self.recovery_point.min(to);
         let Some((checkpoints, partition)) = &self.options.checkpoints else { return Ok(()) };
@@ -274,7 +275,7 @@ impl<'a> LogLoader<'a> {
             let end = match tail {
                 Ok(Tail { end, next_offset }) if end == last.size() => next_offset,
                 Err(error) if !is_corruption(&error) => return Err(error.into()),
-                // The last segment has an invalid tail: recover it, despite the clean shutdown marker.
+                // The last segment has an invalid tail. Recover the segment, even after a clean shutdown.
                 _ => {
                     let before = segments.split_last().map_or(&[][..], |(_, before)| before);
                     if self.recover_segment(&last, before)? {

@@ -41,8 +41,9 @@ impl Log {
         let offset_overflows = last.0 - active.base.0 > i64::from(i32::MAX);
         let is_index_full = size > 0 && active.is_index_full(config.segment_index_bytes);
         if size + bytes > config.segment_bytes || is_old || is_index_full || offset_overflows {
-            // The new segment starts at the log end offset, since recovery would mistake a gap for lost records. It
-            // starts at `first` only if the relative offset of `last` would still be too large.
+            // Start the new segment at the log end offset even if `first` is higher, because recovery would mistake a
+            // gap between segments for lost records. The exception: start at `first` if `last` would still be too far
+            // from the new base offset.
             let next = writer.next_offset;
             let still_overflows = last.0 - next.0 > i64::from(i32::MAX);
             self.roll_at(writer, if still_overflows { first } else { next }, now)?;
@@ -66,7 +67,7 @@ impl Log {
         }
         let config = self.config.load();
         // Recovery detects a lost segment tail in a compacted log only if the log has a recovery point on disk. So
-        // write one before the first roll, unless the periodic checkpoint already has.
+        // write the recovery point before the first roll, unless the periodic checkpoint has already written it.
         if config.compact
             && self.segment_count() == 1
             && let Some((checkpoints, partition)) = &*self.checkpoints.read()
@@ -92,7 +93,8 @@ impl Log {
         Ok(())
     }
 
-    /// If `epoch` is new, records that it starts at `start`. Then updates `leader-epoch-checkpoint`.
+    /// If `epoch` is new, records that it starts at `start`. In any case, writes `leader-epoch-checkpoint` if it is
+    /// outdated.
     pub(super) fn assign_epoch(
         &self,
         writer: &mut Writer,

@@ -38,7 +38,7 @@ impl BatchHeader {
 /// are checked against the segment and the previous batch.
 pub(super) struct BatchHeaders<'f> {
     file: &'f File,
-    /// The lowest valid base offset of the next batch.
+    /// The lowest base offset that the next batch may have.
     min_offset: Offset,
     /// The highest offset that the segment can have.
     max_offset: Offset,
@@ -147,7 +147,8 @@ pub(super) fn check_large(file: &File, position: u64, len: u64) -> io::Result<Re
 }
 
 /// Calls `visit` for each complete batch from `position` to `limit`, until `visit` returns `Break`. Returns the end
-/// position of the last batch for which `visit` returned `Continue`, and the error if the next batch is invalid.
+/// position of the last batch for which `visit` returned `Continue`. If the scan stopped at an invalid batch, also
+/// returns the error.
 ///
 /// Checks the length and magic byte. Checking the CRC is up to `visit`: this function checks it only before growing the
 /// buffer for a large batch.

@@ -37,7 +37,7 @@ pub(super) struct Segment {
     /// its indexes.
     is_dirty: AtomicBool,
     pub(super) created: Timestamp,
-    /// The largest timestamp of the first batch; `UNKNOWN` until it is needed.
+    /// The largest timestamp of the first batch, read on first use; `UNKNOWN` until then.
     first_timestamp: AtomicI64,
 }
 
@@ -416,8 +416,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes unused preallocated space. Checks the file's length rather than the `preallocate` config, which may have
-    /// changed after the segment was created.
+    /// Removes unused preallocated space. The file's length decides whether there is any. The `preallocate` config
+    /// cannot tell, because it may have changed since the segment was created.
     pub(super) fn trim(&self) -> io::Result<()> {
         if self.file_uncached()?.len()? > self.size() { self.truncate_file() } else { Ok(()) }
     }

@@ -76,8 +76,8 @@ impl Snapshots {
         self.remove(partition_dir, |offset| stray.contains(&offset) && Some(offset) != kept)
     }
 
-    /// Loads the newest valid snapshot up to `upto`, and removes any invalid ones that it reads first. Without a valid
-    /// snapshot, returns an empty producer state that begins at `start`.
+    /// Loads the newest valid snapshot at or below `upto`. Removes any corrupt snapshots found on the way. Without a
+    /// valid snapshot, returns an empty producer state that begins at `start`.
     pub(super) fn load(
         &mut self,
         partition_dir: &PartitionDir,

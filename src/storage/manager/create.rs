@@ -89,12 +89,13 @@ impl LogManager {
     /// Returns the logs of partitions, and creates those that do not exist. `specs` must not contain duplicates; the
     /// results are in the same order.
     ///
-    /// A new log is created in its preferred directory ([`LogManager::set_preferred_dir`]), else in the assigned one if
-    /// that is online, else in the one with the fewest logs. In the last case, cordoned directories are avoided if
-    /// possible. If a directory fails during the call, the same rules choose another one.
+    /// A new log is created in the first of these directories that is online: its preferred directory
+    /// ([`LogManager::set_preferred_dir`]), its assigned directory, the directory with the fewest logs. In the last
+    /// case, cordoned directories are avoided if possible. If a directory fails during the call, the same rules choose
+    /// another directory.
     ///
-    /// While any directory is offline, a log is not created if its assigned directory is offline or unknown: the log
-    /// may already exist on the failed disk.
+    /// While any directory is offline, a log that has an assigned directory is created only if that directory is online
+    /// on this broker. Otherwise the log may already exist on the failed disk.
     pub fn get_or_create_all(&self, specs: Vec<LogSpec>) -> Vec<Result<Arc<Log>, CreateError>> {
         let _lock = self.creation_or_deletion.lock();
         let names: Vec<TopicPartition> = specs.iter().map(|spec| spec.at.clone()).collect();
@@ -197,7 +198,8 @@ impl LogManager {
     /// Creates logs in parallel. Returns the specs whose directory failed, with their result indexes, for a retry in
     /// another directory.
     fn create_all(&self, jobs: Vec<Job>, results: &mut Results) -> Vec<(usize, LogSpec)> {
-        // Create one log per topic and directory first, so that the others can hard-link to its `partition.metadata`.
+        // For each topic and directory, create one log first, so that the other logs can hard-link to its
+        // `partition.metadata`.
         let mut first: ByTopic<PathBuf> = BTreeMap::new();
         let (mut ahead, mut others) = (Vec::new(), Vec::new());
         for job in jobs {

@@ -4,8 +4,8 @@
 //! log; `discard_future_log` cancels the move.
 //!
 //! The replacement first gives the current log's directory the suffix `-delete`, then renames the future log's
-//! directory to the partition's name. So there are never two current logs. If a future log has no current log at
-//! startup, the replacement is completed, as Apache Kafka does (`recoverAbandonedFutureLogs`).
+//! directory to the partition's name. This order ensures that there are never two current logs. If a future log has no
+//! current log at startup, the replacement is completed, as Apache Kafka does (`recoverAbandonedFutureLogs`).
 
 use std::path::PathBuf;
 use std::sync::Arc;

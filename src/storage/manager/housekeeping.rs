@@ -70,7 +70,8 @@ impl LogManager {
         self.write_cleaner_checkpoints();
         self.write_stale_checkpoints();
         if retention {
-            // Skip compacted logs: the cleaner applies their retention, since a compaction may be reading the segments.
+            // Skip compacted logs, because a compaction may be reading their segments. The cleaner applies their
+            // retention.
             // A future log takes its start offset from the current log, and only deletes segments below that offset.
             self.for_each_log(|log, is_future| match () {
                 () if is_future => log.delete_before_start(now).map(drop),

@@ -48,7 +48,7 @@ pub enum LogManagerError {
     /// Two directories have the same id: one is a link to the other, or a copy.
     #[error("{} is the same directory as {}, or a copy of it", .0.display(), .1.display())]
     Same(PathBuf, PathBuf),
-    /// No directory is usable: at least one has failed, and those that have not are unformatted.
+    /// No directory is usable: at least one has failed, and any others are unformatted.
     #[error("none of the log directories can be used; the first error is: {0}")]
     AllFailed(String),
 }

@@ -81,7 +81,7 @@ fn segment(path: &Path, base: Offset, at: &mut Position, is_last: bool) -> io::R
             }
         }
         // Before 4.0, Apache Kafka indexed a multi-batch append by its last offset and the position of its first batch.
-        // So check an index entry's offset only on reaching the batch that contains that offset.
+        // An entry's offset can therefore belong to a later batch. Check the offset only on reaching that batch.
         if let Some(entry) = pending_entry.take_if(|(offset, _)| *offset <= batch.last_offset())
             && entry.0 != batch.last_offset()
         {

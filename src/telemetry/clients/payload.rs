@@ -1,7 +1,8 @@
 //! The metrics in a PushTelemetry request: OTLP's `MetricsData` in Protobuf, optionally compressed.
 //!
-//! Messages are parsed in place, and values beyond the per-client series limit are dropped. A generic decoder would
-//! allocate every message first, so a payload full of empty messages would take a hundred times its size in memory.
+//! Messages are parsed in place, and values beyond the per-client series limit are dropped. A generic Protobuf decoder
+//! is not used, because it would allocate every message first. A payload full of empty messages would take a hundred
+//! times its size in memory.
 
 use std::borrow::Cow;
 
@@ -119,7 +120,7 @@ fn read_point(point: &[u8]) -> Option<Option<(Labels, f64)>> {
     // Drop unnamed labels and those that the broker adds itself: an empty or duplicate label name would make the whole
     // Prometheus scrape fail.
     labels.retain(|(name, _)| !["", "client_id", "client_instance_id"].contains(&name.as_str()));
-    // Also drop the names that Prometheus reserves, such as `__name__`, its label for the metric name.
+    // Also drop the label names that Prometheus reserves, such as `__name__`, which holds the metric name.
     labels.retain(|(name, _)| !name.starts_with("__"));
     labels.sort();
     labels.dedup_by(|a, b| a.0 == b.0);

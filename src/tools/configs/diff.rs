@@ -109,8 +109,9 @@ fn value(config: &DescribeConfigsResourceResult) -> Option<String> {
     config.value.as_ref().map(|value| value.to_string())
 }
 
-/// Returns the default of a key, as reported by DescribeConfigs. Uses the built-in default instead if the response has
-/// none, or has it in another unit, such as `log.retention.hours` for `retention.ms`.
+/// Returns the default of a key, as reported by DescribeConfigs. Falls back to Ottla's built-in default if the response
+/// has no default or gives it in another unit. For example, the default of `retention.ms` may be reported as
+/// `log.retention.hours`.
 fn default(kind: ResourceType, config: &DescribeConfigsResourceResult) -> Option<String> {
     if let Some(synonym) = config.synonyms.iter().find(|synonym| synonym.source == DEFAULT_CONFIG)
         && synonym.name.ends_with(".hours") == config.name.ends_with(".hours")

@@ -295,8 +295,9 @@ impl Fetcher {
                     Err(error) => return Err(damaged(&key, error)),
                 }
             }
-            // Compaction may have removed the last records before `end_offset`. So if the response is empty even though
-            // the log is readable up to that offset, treat the partition as fully read.
+            // If compaction has removed the last records before `end_offset`, there may be no batch that advances
+            // `next_offset` that far. So treat the partition as fully read if the response has no records even though
+            // the log is readable up to `end_offset`.
             let readable_end = if self.is_read_committed { data.last_stable_offset } else { data.high_watermark };
             if is_empty && partition.end_offset.is_some_and(|end| end <= readable_end) {
                 partition.next_offset = readable_end;

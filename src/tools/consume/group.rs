@@ -181,7 +181,7 @@ impl GroupConsumer {
 }
 
 /// Updates the partition's entry in `next_offsets` to point past `record`. Records arrive grouped by
-/// partition, so if the partition already has an entry, it is at the end of the list.
+/// partition, so an existing entry for the partition is always the last in the list.
 fn advance(next_offsets: &mut Vec<(TopicPartition, i64)>, record: &ConsumedRecord<'_>) {
     let next = record.offset + 1;
     match next_offsets.last_mut() {

@@ -109,7 +109,7 @@ pub async fn search(mut cluster: Cluster, search: &Search) -> Result<SearchResul
         };
         let from: BTreeMap<TopicPartition, i64> = ends.iter().map(start).collect();
         let mut fetcher = Fetcher::new(cluster, from.clone(), Some(ends.clone()), false);
-        // A window is read oldest first, so a partly read one may lack the newest matches. Collect its matches
+        // A window is read oldest first, so a partly read window may lack the newest matches. Collect its matches
         // separately, and add them to `newest` only once the whole window has been read.
         let mut in_window = BTreeMap::new();
         let mut visit = |record: ConsumedRecord<'_>| {

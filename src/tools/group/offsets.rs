@@ -102,8 +102,9 @@ pub async fn commit(
     let code = |response: &OffsetCommitResponse| {
         let first = response.topics.first().and_then(|topic| topic.partitions.first());
         let code = first.map_or(0, |partition| partition.error_code);
-        // `call_coordinator` retries UNKNOWN_TOPIC_OR_PARTITION, in case the topic was just created. A member has
-        // already read from the topic, so the topic must have been deleted. Return 0 to prevent the retry.
+        // `call_coordinator` retries UNKNOWN_TOPIC_OR_PARTITION, in case the topic was just created. But a member has
+        // already read from the topic, so for a member this error means that the topic was deleted. Return 0 to prevent
+        // the retry.
         if is_member && code == ErrorCode::UnknownTopicOrPartition.code() { 0 } else { code }
     };
     let (id, epoch) = member.unwrap_or((StrBytes::default(), -1));

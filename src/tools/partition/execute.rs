@@ -153,8 +153,8 @@ pub async fn wait(cluster: &mut Cluster, plan: &[Move]) -> Result<(), ToolError>
     }
 }
 
-/// Returns the partitions whose move was cancelled or superseded. Retries for up to `METADATA_DELAY`, because the
-/// broker's metadata may still be stale when a move completes.
+/// Returns the partitions whose replicas differ from the plan: their move was cancelled or superseded. Retries for up
+/// to `METADATA_DELAY`, because the broker's metadata may still be stale when a move completes.
 async fn overtaken(cluster: &mut Cluster, plan: &[Move]) -> Result<BTreeMap<Key, ToolError>, ToolError> {
     let deadline = monotonic().plus(METADATA_DELAY);
     loop {

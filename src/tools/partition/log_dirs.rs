@@ -91,6 +91,7 @@ pub async fn wait(cluster: &mut Cluster, moves: &[DirMove]) -> Result<BTreeMap<D
 
 /// The progress of a move.
 enum Progress {
+    /// The target directory has neither the replica nor a copy in progress.
     Elsewhere,
     Copying,
     Moved,

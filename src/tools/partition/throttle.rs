@@ -52,7 +52,7 @@ pub async fn remove(cluster: &mut Cluster, plan: Option<&[Move]>) -> Result<(), 
     let topics: Vec<Resource> = topics.iter().map(|name| Resource::topic(name)).collect();
     let is_throttled: Vec<bool> = match configs::describe(cluster, &topics, Some(&REPLICAS)).await {
         Ok(described) => described.iter().map(|configs| configs.values().any(|it| !it.is_empty())).collect(),
-        // A topic was deleted in the meantime, so `describe` failed for all topics. Assume that all are throttled.
+        // `describe` fails as a whole if one topic was deleted in the meantime. Assume that all topics are throttled.
         Err(error) if is_unknown_topic(&error) => vec![true; topics.len()],
         Err(error) => return Err(error),
     };

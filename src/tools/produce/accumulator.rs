@@ -20,7 +20,8 @@ pub struct Accumulator {
     batch_size: usize,
     /// The partition for all records, if `--partition` is given.
     fixed: Option<usize>,
-    /// The partition for records without a key. The next partition is used once the batch is full or sent.
+    /// The partition for records without a key. Once this partition's batch is full or sent, such records go to the
+    /// partition with the next index.
     sticky: usize,
     partitions: Vec<Partition>,
 }

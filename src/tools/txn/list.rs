@@ -165,7 +165,7 @@ pub async fn describe_id(cluster: &mut Cluster, id: &str) -> Result<DescribedTra
     })
 }
 
-/// Returns the partitions of a transaction that still need a marker; none if the transactional id is unknown.
+/// Returns the partitions of a transaction that still need a marker; none if the transactional id does not exist.
 ///
 /// # Errors
 /// The coordinator cannot be reached, or the client may not see the transaction.

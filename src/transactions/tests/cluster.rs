@@ -41,7 +41,8 @@ enum Message {
 #[derive(Clone, Debug)]
 enum From {
     Client(usize, Step),
-    /// A broker that adds a partition to the transaction before it appends (KIP-890).
+    /// A broker that adds a partition to the transaction before it appends (KIP-890). The field is the Produce request
+    /// that waits for the coordinator's response.
     Partition(Box<Message>),
 }
 

@@ -1,4 +1,5 @@
-//! A coordinator whose records count as replicated immediately, and whose effects are carried out by the test.
+//! Test helpers around a coordinator whose records count as replicated immediately. The helpers carry out the
+//! coordinator's effects: they return responses, allocate producer ids, and queue markers for the test to write.
 
 use machine::Shard;
 use model::{ErrorCode, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Timestamp, TopicPartition};

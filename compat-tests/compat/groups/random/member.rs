@@ -47,7 +47,7 @@ pub struct Member<'a> {
     address: &'a str,
     group: &'a str,
     instance: Option<String>,
-    /// The name under which the history lists the member as active. Unlike the member id, it never changes.
+    /// The name under which [`GroupHistory`] lists the member as active. Unlike the member id, the name never changes.
     name: String,
     rng: Rng,
     history: &'a GroupHistory,

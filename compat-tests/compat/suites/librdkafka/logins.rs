@@ -80,8 +80,8 @@ fn with_tokens(layout: Layout) -> Layout {
         .with_listener("USERS", "SASL_PLAINTEXT", 0)
         .with("sasl.enabled.mechanisms", "OAUTHBEARER")
         .with("listener.name.users.oauthbearer.sasl.jaas.config", &module)
-        // The tests' tokens expire after half of `connections.max.reauth.ms`. A low value would make clients
-        // re-authenticate more than once per second, which brokers reject.
+        // Use a high value, because the tests' tokens expire after half of `connections.max.reauth.ms`. A low value
+        // would make clients re-authenticate more than once per second, which brokers reject.
         .with("connections.max.reauth.ms", "20000")
 }
 

@@ -11,7 +11,8 @@ pub enum Outcome {
     Committed,
     /// The producer never sent EndTxn(commit), or was fenced before it did.
     Aborted,
-    /// The response to EndTxn(commit) was lost. Either outcome is valid, as long as it is atomic.
+    /// The response to EndTxn(commit) was lost. The transaction may be committed or aborted, but must not be partly
+    /// visible.
     Unknown,
 }
 

@@ -30,7 +30,8 @@ const SUCCESSOR: i32 = 2;
 const LEADER: i32 = 3;
 const OPTIONS: BatchOptions = BatchOptions { codec: Codec::None, producer: None, is_transactional: true };
 
-/// Runs four transactions: for each transaction version, one with the partition leader paused and one with it killed.
+/// Runs two transactions with each transaction version (1 and 2). The partition leader is paused during one of the two,
+/// and killed during the other.
 ///
 /// # Errors
 /// A transaction is not committed on all partitions, although EndTxn succeeded.

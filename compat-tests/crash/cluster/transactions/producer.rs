@@ -204,8 +204,8 @@ impl<'a> Producer<'a> {
             0 => Ok(true),
             code if FENCED.contains(&code) => Ok(false),
             // A coordinator that was paused may not know yet that it has been replaced. Its state is stale, so it may
-            // deny that the partition is part of the transaction. Clients that do not know TRANSACTION_ABORTABLE then
-            // get INVALID_TXN_STATE (48), so treat that error as fencing too.
+            // deny that the partition is part of the transaction. In that case, clients too old for
+            // TRANSACTION_ABORTABLE get INVALID_TXN_STATE (48), so treat that error as fencing too.
             48 if self.versions.adds => Ok(false),
             code => bail!("{}: {api} returned error {code} in {:?}", self.client.id, self.transactions.last()),
         }

@@ -35,8 +35,9 @@ impl Node {
     ///
     /// From Produce v12 on, the leader also adds the partitions to the transaction. If the coordinator is still
     /// completing the previous transaction, the leader retries for up to `add.partitions.to.txn.retry.backoff.max.ms`.
-    /// This is faster than having the client resend all its records. The coordinator usually finishes in less than a
-    /// millisecond, so the backoff starts at 1 ms and doubles up to `add.partitions.to.txn.retry.backoff.ms`.
+    /// Retrying on the leader is faster than having the client resend all its records. The coordinator usually finishes
+    /// in less than a millisecond, so the backoff starts at 1 ms and doubles up to
+    /// `add.partitions.to.txn.retry.backoff.ms`.
     ///
     /// # Errors
     /// INVALID_PRODUCER_ID_MAPPING if the records come from several producers.
@@ -93,7 +94,7 @@ impl Node {
 }
 
 /// Translates a transaction coordinator error for a producer. Older clients treat some retriable coordinator errors as
-/// fatal, so these become NOT_ENOUGH_REPLICAS. Clients retry that error without refreshing their metadata.
+/// fatal, so those errors become NOT_ENOUGH_REPLICAS, which clients retry without refreshing their metadata.
 fn produce_error(context: &Context, error: ErrorCode) -> ProduceError {
     let is_retriable = match error {
         ErrorCode::NetworkException

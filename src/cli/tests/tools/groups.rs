@@ -123,7 +123,7 @@ async fn members_share_the_partitions_and_each_record_is_printed_once() {
     test.wait_for_shares(&[4]).await;
     test.produce(0..100);
     assert_eq!(printed(&[&first], 100).await, values(0..100));
-    // Add a second member. It must not print any record again: the first one commits before it gives up partitions.
+    // Add a second member. It must not print any record again: the first member commits before it gives up partitions.
     let mut second = test.join("second", "");
     test.wait_for_shares(&[2, 2]).await;
     test.produce(100..200);

@@ -94,7 +94,7 @@ struct Tools {
     dir: tempfile::TempDir,
     address: String,
     schemas: Value,
-    /// The commands whose output was valid.
+    /// The commands that have been run and whose output matched their schema.
     valid: BTreeSet<String>,
 }
 

@@ -74,9 +74,9 @@ impl ControllerNode {
     /// Checks the client's ACLs. Returns the topics to pass to the controller, and errors for the rest. An error
     /// includes the topic's name only if the client may describe the topic, or sent the name itself.
     ///
-    /// Unless the client has the Delete permission on the cluster, topics that are missing from the committed metadata
-    /// are rejected here. The controller's state machine also sees uncommitted topics, so passing them on could delete
-    /// a new topic without an ACL check.
+    /// A client with the Delete permission on the cluster may delete any topic. For other clients, topics that are
+    /// missing from the committed metadata are rejected here. The controller's state machine also sees uncommitted
+    /// topics, so if such an entry were passed on, a new topic could be deleted without an ACL check.
     fn deletable_topics(&self, context: &Context, topics: Vec<TopicRef>) -> (Vec<TopicRef>, Vec<DeleteTopicResult>) {
         let rights = self.authorization(context);
         if rights.cluster_or_resource(AclOperation::Delete) {

@@ -98,7 +98,7 @@ impl ControllerNode {
             }
             // A new leader may not have applied all committed records yet, so an observer that already has them would
             // appear to diverge. Park the fetch until this node has caught up and become the active controller.
-            // Returning an error instead would make the observer back off.
+            // Do not return an error, which would make the observer back off.
             if !state.active {
                 if host::task::timeout_at(deadline, status.changed()).await.is_ok_and(|changed| changed.is_ok()) {
                     continue;

@@ -106,8 +106,8 @@ impl Builder {
         if balancer.imbalance(&self.loads) <= 1 {
             return 0;
         }
-        // Collect the partitions that each member can give away; the highest-numbered one moves first. The lists are
-        // built only once, so no partition moves twice in a round.
+        // Collect the partitions that each member can give away; the highest-numbered one moves first. A moved
+        // partition is not added to its new owner's list, so no partition moves twice in a round.
         let mut giveable = BTreeMap::<usize, Vec<usize>>::new();
         for (partition, owner) in topic.owners.iter().enumerate() {
             if let Some(owner) = owner {

@@ -28,7 +28,8 @@ pub(super) fn assign(spec: &GroupSpec) -> GroupAssignment {
         let mut room = quota + i64::from(extra);
         assignments.insert(id.clone(), keep_assigned(member, &mut room, &mut free));
         // If the partitions do not divide evenly, some members get an extra one. If this member does not already own an
-        // extra partition, leave the extra to a later member, unless all remaining members must take one.
+        // extra partition, leave the extra to a later member. That is possible only while more members than extras are
+        // left.
         if room > 0 && extra && members_left > extras_left {
             room -= 1;
             extra = false;

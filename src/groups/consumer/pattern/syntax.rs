@@ -189,8 +189,8 @@ impl<'a> Parser<'a> {
     fn repeat(&mut self, min: u32, max: Option<u32>) -> ParseResult<()> {
         let Part { mut hir, depth } = self.level.sequence.pop().ok_or(errors::REPEAT_ARGUMENT)?;
         if matches!(hir.kind(), HirKind::Repetition(_)) {
-            // Wrap the inner repetition in a group. The `Hir` is later printed and parsed again, and `(?:a+)?` would
-            // otherwise become the lazy `a+?`.
+            // Wrap the inner repetition in a capture group, because the `Hir` is later printed and parsed again.
+            // Without that group, `(?:a+)?` would be printed as `a+?`, which is a lazy `a+`.
             hir = Hir::capture(Capture { index: 1, name: None, sub: Box::new(hir) });
         }
         self.push(Hir::repetition(Repetition { min, max, greedy: true, sub: Box::new(hir) }), depth + 1)

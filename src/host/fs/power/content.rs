@@ -46,8 +46,8 @@ impl Node {
                 Data::Truncate(len) if *journal_len < surviving => {
                     (shortest, longest, truncated_version) = (*len, *len, at + 1);
                 }
-                // The truncation is lost, so the file keeps its old pages. Later writes can survive only if the
-                // truncation fell in the middle of a page, and only within that page.
+                // The truncation is lost, so the file keeps its old pages. Later writes are lost too, with one
+                // exception: if the truncation fell in the middle of a page, writes to that page can survive.
                 Data::Truncate(len) => {
                     (last_version, split_page) = (at, Some(*len / PAGE).filter(|_| len % PAGE > 0));
                     break;

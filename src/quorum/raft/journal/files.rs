@@ -14,7 +14,7 @@ use host::fs::File;
 use crate::codec::{Malformed, Reader, Writer};
 use crate::raft::{Entry, entry};
 
-/// Prefix of the file names. Apache Kafka ignores files with unknown suffixes.
+/// Prefix of the file names. The names have no suffix that Apache Kafka recognizes, so it ignores these files.
 const PREFIX: &str = "raft-entries-";
 /// Size of a chunk's header: length and checksum.
 const HEADER: usize = 8;

@@ -25,7 +25,7 @@ pub(super) fn groups(segments: &[SegmentSize], max_log: u64, max_index: u64, end
             let fits = sum.log + segment.log <= max_log
                 && sum.offset_index + segment.offset_index <= max_index
                 && sum.time_index + segment.time_index <= max_index
-                // Indexes store relative offsets in 31 bits, so limit the group's offset range. Empty segments are
+                // Limit the group's offset range, because indexes store relative offsets in 31 bits. Empty segments are
                 // exempt.
                 && (segment.log == 0 || last_offset.0 - sum.base.0 <= i64::from(i32::MAX));
             if fits {

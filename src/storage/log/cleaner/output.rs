@@ -10,7 +10,7 @@ use crate::log::files::{CLEANED, LOG, PartitionDir};
 use crate::log::segment::Segment;
 use crate::log::{AbortedTxn, files};
 
-/// The largest position and relative offset that an index can store.
+/// The largest file position that an index can store, and also the largest relative offset.
 pub(super) const MAX_POSITION: u64 = i32::MAX as u64;
 
 /// The compacted segment being written, and the full ones before it. Dropping the `Output` removes their files, unless
@@ -97,8 +97,8 @@ impl Output {
         Ok(())
     }
 
-    /// Syncs all segments and returns them. Sets their modification time to `modified`, that of the last segment being
-    /// replaced.
+    /// Syncs all segments and returns them. Sets their modification time to `modified`, which is the modification time
+    /// of the last segment being replaced.
     pub(super) fn finish(&mut self, modified: Timestamp) -> io::Result<Vec<Arc<Segment>>> {
         self.write()?;
         let all: Vec<_> = self.full.iter().chain([&self.current]).cloned().collect();

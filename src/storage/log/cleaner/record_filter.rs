@@ -9,7 +9,8 @@ use super::offset_map::OffsetMap;
 use super::transactions::{Marker, Transactions};
 use crate::log::AbortedTxn;
 
-/// The last batch of a producer (`LastRecord`), which is retained for its sequence number.
+/// The last batch of a producer (`LastRecord`). Compaction retains at least its header, which holds the producer's
+/// epoch and last sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LastRecord {
     /// The last offset of the producer's last data batch; `None` if only the producer epoch is known.
@@ -69,7 +70,8 @@ impl RecordFilter<'_> {
     fn is_last_of_producer(&self, batch: &Batch<'_>) -> bool {
         match self.producers.get(&batch.producer_id()).filter(|_| batch.producer_id().is_some()) {
             Some(LastRecord { data: Some(offset), .. }) => batch.last_offset() == *offset,
-            // The producer has only markers left: retain those of its latest epoch, so that older epochs stay fenced.
+            // The producer has only markers left: retain the markers of its latest epoch, so that older epochs stay
+            // fenced.
             Some(LastRecord { data: None, epoch }) => batch.is_control() && batch.producer_epoch() == *epoch,
             None => false,
         }

@@ -26,8 +26,8 @@ impl SegmentReader {
         self.position >= self.size
     }
 
-    /// Reads the next complete batches, up to `max_bytes` in total. A larger batch is returned alone, and `buffer`
-    /// grows to hold it. Returns an empty slice at the end of the segment.
+    /// Reads the next complete batches, up to `max_bytes` in total. A batch larger than `max_bytes` is returned alone,
+    /// and `buffer` grows to hold it. Returns an empty slice at the end of the segment.
     ///
     /// # Errors
     /// `InvalidData` if there is no valid batch, or the segment ends in the middle of one.

@@ -25,7 +25,7 @@ pub(super) struct Transactions {
 #[derive(Debug)]
 struct Aborted {
     txn: AbortedTxn,
-    /// True once a batch of the transaction has been read. The abort marker is then still needed.
+    /// True once a batch of the transaction has been read. If so, the abort marker is still needed.
     met: bool,
 }
 

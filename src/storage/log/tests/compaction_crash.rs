@@ -56,7 +56,8 @@ fn committed(log: &Log) -> Vec<(String, String)> {
     for (offset, record) in read_contents(log, log.start_offset(), 1 << 20) {
         let Some((key, value)) = record.split_once('=') else { continue };
         let is_aborted = aborted.iter().any(|txn| {
-            // The value stands in for the producer id: only producer 1 aborts transactions, and it writes "aborted".
+            // Identify the producer by the record's value: only producer 1 aborts transactions, and it writes
+            // "aborted".
             value == "aborted" && (txn.first_offset.0..=txn.last_offset.0).contains(&offset)
         });
         if !is_aborted {

@@ -120,8 +120,8 @@ impl World {
                 self.records.retain(|(offset, _)| *offset < to);
                 self.batches.retain(|(base, _)| *base < to);
                 self.epochs.retain(|(_, start)| *start < to);
-                // Expect the log to end at `to`, even if an offset gap precedes it. After a restart, the log may
-                // end before that gap.
+                // Expect the log to end at `to`, even if an offset gap precedes `to`. After a restart, the log may end
+                // before that gap.
                 self.end = to;
                 self.start = self.start.min(to);
                 self.log.set_high_watermark(Offset(to));

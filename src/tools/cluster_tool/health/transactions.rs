@@ -7,7 +7,8 @@ use crate::cluster::Cluster;
 use crate::partition::state::PartitionState;
 use crate::txn::hanging::{self, MIN_AGE_MS};
 
-/// Returns the hanging transactions. They block consumers with `isolation.level=read_committed`.
+/// Returns the hanging transactions. They block consumers with `isolation.level=read_committed`. `reachable` holds the
+/// ids of the brokers that respond.
 pub async fn hanging(cluster: &mut Cluster, partitions: &[PartitionState], reachable: &[i32]) -> Vec<Problem> {
     // Skip partitions without a reachable leader: the topic and broker checks already report them.
     let with_leader = partitions.iter().filter(|partition| partition.leader.is_some_and(|id| reachable.contains(&id)));

@@ -65,8 +65,8 @@ impl Member {
         }
     }
 
-    /// Commits the offsets of consumed records. Does nothing if the member has been fenced since it consumed them; the
-    /// partitions' next owner then reads them again.
+    /// Commits the offsets of consumed records. Does nothing if the member has been fenced (removed from the group) in
+    /// the meantime. In that case, the next owner of the partitions reads the records again.
     ///
     /// `term` is the number of times the member had been fenced ([`Assignment::term`]) when it consumed the records.
     ///
@@ -191,8 +191,8 @@ impl Task {
     ) -> Result<ConsumerGroupHeartbeatResponse, ToolError> {
         let group = self.membership.group();
         let code = |response: &ConsumerGroupHeartbeatResponse| response.error_code;
-        // `Duration::ZERO` turns off retries after a connection error. A response may have been lost, so the
-        // caller must build a new heartbeat that carries all fields.
+        // `Duration::ZERO` turns off retries after a connection error. Resending the same heartbeat is not enough,
+        // because a response may have been lost. The caller must build a new heartbeat that carries all fields.
         let response =
             self.cluster.call_coordinator_within(Duration::ZERO, CoordinatorType::Group, group, request, code).await;
         let checked = response.and_then(|response| {
@@ -208,8 +208,8 @@ impl Task {
                 self.membership.set_ids(topics.iter().map(|it| (leaders::name(it), Uuid(it.topic_id))).collect());
                 Ok(())
             }
-            // A topic may be in the middle of being deleted or created. Keep the known ids: `heartbeat` repeats the
-            // lookup while an assigned id is unknown.
+            // A topic may be in the middle of being deleted or created. Keep the ids from the last lookup. `heartbeat`
+            // repeats the lookup as long as an assigned topic id cannot be resolved to a name.
             Err(error) if error.is_transient() => Ok(()),
             Err(error) => Err(error),
         }
@@ -248,7 +248,7 @@ impl Task {
                 // The member was removed from the group, so give up on the commit. The next heartbeat gets the same
                 // error, which makes the member rejoin.
                 Some(ToolError::Kafka { code, .. }) if is_removed(code) => return Ok(()),
-                // The response with the current member epoch was lost. Send a heartbeat to learn the epoch.
+                // The heartbeat response with the current member epoch was lost. Send a heartbeat to learn the epoch.
                 Some(ToolError::Kafka { code, .. })
                     if code == ErrorCode::StaleMemberEpoch.code() && monotonic() < deadline =>
                 {

@@ -87,8 +87,9 @@ impl Membership {
         self.ids = ids;
     }
 
-    /// Returns the next heartbeat, which always lists the owned partitions. After a lost response, the member may still
-    /// send its previous epoch, and the coordinator accepts that epoch only together with this list.
+    /// Returns the next heartbeat, which always lists the owned partitions. The list is needed if a response was lost:
+    /// the member may then send an outdated epoch, and the coordinator accepts the previous epoch only together with
+    /// this list.
     pub fn heartbeat(&self) -> ConsumerGroupHeartbeatRequest {
         let topic = |(name, partitions): (TopicName, Vec<i32>)| {
             let id = self.ids.get(&name).copied().unwrap_or_default();
@@ -115,8 +116,8 @@ impl Membership {
             .with_member_epoch(LEAVE)
     }
 
-    /// Applies a successful response. Returns false if it assigns partitions of a topic whose id is unknown. In that
-    /// case, call [`Membership::set_ids`] and send another heartbeat.
+    /// Applies a successful response. Returns false if the assignment has a topic id that the member cannot resolve to
+    /// a name. In that case, call [`Membership::set_ids`] and send another heartbeat.
     pub fn accept(&mut self, response: ConsumerGroupHeartbeatResponse) -> bool {
         self.epoch = response.member_epoch;
         self.must_repeat = false;

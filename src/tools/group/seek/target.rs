@@ -49,8 +49,8 @@ pub struct Target {
 impl Target {
     /// Returns the new offsets, clamped to each partition's offset range (except with `--to-current`).
     ///
-    /// `selected` contains the partitions to reset. If it is `None`, they come from `--from-file` or `--from-group`
-    /// if given, or else from `committed`.
+    /// `selected` contains the partitions to reset. If it is `None`, the partitions are taken from `--from-file` or
+    /// `--from-group`. Without either option, they are taken from `committed`.
     ///
     /// # Errors
     /// A partition has no leader, or the chosen option needs a committed offset and the partition has none.

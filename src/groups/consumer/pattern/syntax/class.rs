@@ -24,8 +24,8 @@ const POSIX: [(&str, &[&str]); 14] = [
     ("xdigit", &["09", "AF", "af"]),
 ];
 
-/// Unicode general categories and scripts, with ranges that cover their ASCII characters. The others are listed in
-/// `ELSEWHERE`.
+/// Unicode general categories and scripts, with ranges that cover their ASCII characters. The remaining categories and
+/// scripts are listed in `ELSEWHERE`.
 const CATEGORIES: [(&str, &[&str]); 17] = [
     ("Any", &["\0\u{10ffff}"]),
     ("C", &["\0\x1f", "\x7f\x7f"]),

@@ -24,13 +24,13 @@ pub(super) struct ExpectedLog {
     mark: u128,
     pub(super) epoch: i32,
     records: Vec<Record>,
-    /// The former values of `records`, saved before each deletion or truncation since the log was last opened.
+    /// Copies of `records`, saved before each truncation since the last power cut. A power cut may restore any of them.
     former: Vec<Vec<Record>>,
-    /// The offset up to which records are synced: before the current step, and now.
+    /// The offset up to which records are synced, as a pair: its value before the current step, and its value now.
     synced: (i64, i64),
     /// The highest log start offset that the log may have after a power cut.
     start: i64,
-    /// The most recently used producer epoch.
+    /// A counter that gives each idempotent batch a new producer epoch. Holds the most recently used epoch.
     sequence: i32,
     /// The log end offset at shutdown, if the last step was a clean shutdown.
     closed: Option<i64>,
