@@ -48,7 +48,6 @@ mod txn_verification;
 mod watchers;
 
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,7 +59,7 @@ use controller::{Controller, ControllerConfig};
 use controller_server::{
     Addresses, BrokerLivenessMonitor, ControllerNode, ControllerRegistration, ControllerService, Controllers,
 };
-use host::task::{Essential, Worker};
+use host::task::{BoxFuture, Essential, Worker};
 use model::{BrokerEpoch, ClusterId, TopicId, TopicPartition};
 use net::{BoundListeners, Server, SharedLimits};
 use quorum::{AppliedImage, ChangeHistory, Observer, Quorum, Status};
@@ -83,10 +82,6 @@ use topic_settings::TopicSettings;
 
 /// Time limit for responding to in-flight requests when the node stops.
 const GRACE: Duration = Duration::from_secs(3);
-
-/// A future returned by the methods of [`Running`]. It is boxed to save compile time. An unboxed future is compiled in
-/// every crate that polls it. Without the box, the binary and each test crate would recompile the whole node.
-pub type NodeFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A running node.
 pub struct Running {
@@ -152,7 +147,7 @@ impl Running {
     /// # Errors
     /// The configuration is invalid, a socket or directory cannot be opened, or the registration failed. The message is
     /// meant for the operator.
-    pub fn start(config: NodeConfig) -> NodeFuture<'static, anyhow::Result<Self>> {
+    pub fn start(config: NodeConfig) -> BoxFuture<'static, anyhow::Result<Self>> {
         Box::pin(Self::start_node(config))
     }
 
@@ -201,7 +196,7 @@ impl Running {
             Metadata::Voter(quorum) => {
                 // Serve the controller listener now, so that the other voters can reach this node: the steps below need
                 // a working quorum.
-                let server = bound_controller.serve(Arc::new(ControllerService(local_node.clone())));
+                let server = ControllerService::serve(local_node.clone(), bound_controller);
                 let liveness_monitor = BrokerLivenessMonitor::start(quorum.clone(), config.node_id, &tasks);
                 let registration = ControllerRegistration::start(controllers(), config.node_id, endpoints);
                 let config_publisher = (!config.is_broker).then(|| {
@@ -322,7 +317,7 @@ impl Running {
     /// essential task.
     ///
     /// The caller should then exit the process, so that the cluster fails over and a supervisor can restart the node.
-    pub fn failed(&self) -> NodeFuture<'_, String> {
+    pub fn failed(&self) -> BoxFuture<'_, String> {
         Box::pin(self.until_failed())
     }
 
@@ -356,7 +351,7 @@ impl Running {
     ///
     /// # Errors
     /// A log or checkpoint could not be written; the logs are recovered at the next startup.
-    pub fn stop(self) -> NodeFuture<'static, anyhow::Result<()>> {
+    pub fn stop(self) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(self.stop_node())
     }
 

@@ -26,7 +26,7 @@ use storage::log::{ReadError, StorageError};
 use storage::manager::LogManager;
 use tls::{ServerTls, SharedConfig};
 use wire::client::ClientRequest;
-use wire::{ApiRequestHandler, Context, Handle, ServeResult, Session, ThrottleTime};
+use wire::{ApiRequestHandler, Context, Handle, ServeResult, Session, ThrottleTime, Work};
 
 use crate::admission::LONG_REQUEST_ENTRIES;
 use crate::alter_log_dirs::AlterLogDirsManager;
@@ -129,12 +129,7 @@ pub struct BrokerAddress {
 impl ApiRequestHandler for Node {
     type Slice = FileSlice;
 
-    async fn run(
-        &self,
-        api: ApiKey,
-        entries: usize,
-        work: impl Future<Output = ServeResult<FileSlice>> + Send,
-    ) -> ServeResult<FileSlice> {
+    async fn run(&self, api: ApiKey, entries: usize, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
         let admission = if is_forwardable(api) { &self.forwarding_admission } else { &self.admission };
         admission.run(api, entries, work).await
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::clock::{Instant, monotonic};
+use host::task::BoxFuture;
 use wire::client::{self, ClientRequest, PeerVersions};
 
 use crate::frames::{RequestSender, ResponseReceiver, open};
@@ -31,6 +32,14 @@ pub struct Connection {
     is_broken: bool,
     /// The result of [`Connection::negotiate`].
     peer_versions: Option<PeerVersions>,
+}
+
+/// The time limit of a call.
+enum Limit {
+    /// The whole response must arrive by this time.
+    Deadline(Instant),
+    /// The longest permitted pause between the bytes of the response.
+    Idle(Duration),
 }
 
 impl Connection {
@@ -67,15 +76,12 @@ impl Connection {
     /// # Errors
     /// The connection broke, the response is invalid, or it does not arrive before the deadline.
     pub async fn negotiate(&mut self, deadline: Instant) -> io::Result<()> {
-        let exchange = async {
-            let id = self.next_correlation_id();
-            let frame = PeerVersions::request(id, &self.client_id).map_err(invalid_request)?;
-            let response = self.exchange(&frame, None).await?;
-            let versions = PeerVersions::decode(response, id);
-            self.peer_versions = Some(versions.map_err(|error| self.invalid_response(error))?);
-            Ok(())
-        };
-        host::task::timeout_at(deadline, exchange).await.map_err(|_| io::ErrorKind::TimedOut)?
+        let id = self.next_correlation_id();
+        let frame = PeerVersions::request(id, &self.client_id).map_err(invalid_request)?;
+        let response = self.exchange_within(&frame, Limit::Deadline(deadline)).await?;
+        let versions = PeerVersions::decode(response, id);
+        self.peer_versions = Some(versions.map_err(|error| self.invalid_response(error))?);
+        Ok(())
     }
 
     /// Sends a request and returns its response.
@@ -84,8 +90,7 @@ impl Connection {
     /// The connection broke, the response is invalid, or it does not arrive before the deadline. Also fails if version
     /// negotiation showed that the peer does not support the request.
     pub async fn call<R: ClientRequest>(&mut self, request: &R, deadline: Instant) -> io::Result<R::Response> {
-        let call = self.call_unbounded(request, None);
-        host::task::timeout_at(deadline, call).await.map_err(|_| io::ErrorKind::TimedOut)?
+        self.call_within(request, Limit::Deadline(deadline)).await
     }
 
     /// Sends a request and returns its response, like [`Connection::call`], but fails when no byte arrives for
@@ -98,7 +103,7 @@ impl Connection {
         request: &R,
         idle_timeout: Duration,
     ) -> io::Result<R::Response> {
-        self.call_unbounded(request, Some(idle_timeout)).await
+        self.call_within(request, Limit::Idle(idle_timeout)).await
     }
 
     /// Returns true if the connection cannot be used any more.
@@ -112,11 +117,7 @@ impl Connection {
         !self.is_broken && self.expected == 0 && self.responses.is_quiet()
     }
 
-    async fn call_unbounded<R: ClientRequest>(
-        &mut self,
-        request: &R,
-        idle_timeout: Option<Duration>,
-    ) -> io::Result<R::Response> {
+    async fn call_within<R: ClientRequest>(&mut self, request: &R, limit: Limit) -> io::Result<R::Response> {
         let version = match &self.peer_versions {
             Some(versions) => {
                 versions.choose(request).map_err(|error| io::Error::new(io::ErrorKind::Unsupported, error))?
@@ -125,8 +126,19 @@ impl Connection {
         };
         let id = self.next_correlation_id();
         let frame = client::encode_request(request, version, id, &self.client_id).map_err(invalid_request)?;
-        let response = self.exchange(&frame, idle_timeout).await?;
+        let response = self.exchange_within(&frame, limit).await?;
         client::decode_response::<R>(response, version, id).map_err(|error| self.invalid_response(error))
+    }
+
+    /// Runs [`Self::exchange`] with a time limit.
+    fn exchange_within<'a>(&'a mut self, frame: &'a [u8], limit: Limit) -> BoxFuture<'a, io::Result<Bytes>> {
+        match limit {
+            Limit::Idle(timeout) => Box::pin(self.exchange(frame, Some(timeout))),
+            Limit::Deadline(deadline) => Box::pin(async move {
+                let exchange = self.exchange(frame, None);
+                host::task::timeout_at(deadline, exchange).await.map_err(|_| io::ErrorKind::TimedOut)?
+            }),
+        }
     }
 
     /// Sends a frame and returns the response, with the length prefix removed.

@@ -24,7 +24,7 @@ use requests::{Admission, Authorization, DelegationTokens, FileSlice, JsonWebKey
 use security::Authorizer;
 use tokio::sync::watch;
 use wire::client::ClientRequest;
-use wire::{Context, Handle, ServeResult, Session};
+use wire::{Context, Handle, ServeResult, Session, Work};
 
 use crate::controllers::Addresses;
 pub use apis::is_forwardable;
@@ -155,12 +155,7 @@ impl ControllerNode {
 impl wire::ApiRequestHandler for ControllerNode {
     type Slice = FileSlice;
 
-    async fn run(
-        &self,
-        api: ApiKey,
-        entries: usize,
-        work: impl Future<Output = ServeResult<FileSlice>> + Send,
-    ) -> ServeResult<FileSlice> {
+    async fn run(&self, api: ApiKey, entries: usize, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
         self.admission.run(api, entries, work).await
     }
 }

@@ -19,6 +19,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use client::{Address, Pool};
 use host::clock::Instant;
+use host::task::BoxFuture;
 use kafka_protocol::messages::EnvelopeRequest;
 use kafka_protocol::protocol::Request;
 use metadata::Image;
@@ -105,6 +106,9 @@ enum Route {
     Unknown,
 }
 
+/// Wraps a request in an Envelope. It is called only if the active controller is another node.
+type MakeEnvelope<'a> = &'a (dyn Fn() -> Result<EnvelopeRequest, String> + Sync);
+
 /// Result of forwarding a client's request.
 enum ForwardResult {
     /// This node's own controller must handle the request, with this context. Either this node is the active
@@ -158,7 +162,7 @@ impl Controllers {
             Route::Local => return handle_with(&*self.local, &context, request).await,
             Route::Remote(address) => tokio::select! {
                 biased;
-                forwarded = self.send_envelope(&context, &request, &address) => forwarded,
+                forwarded = self.send_envelope(&context, envelope(&context, &request), &address) => forwarded,
                 () = self.resigned(&address) => Ok(None),
             },
             Route::Unknown => return None,
@@ -214,7 +218,7 @@ impl Controllers {
     }
 
     /// Passes a client's request to the active controller, and returns the controller's response.
-    pub async fn forward<R: Request + Clone>(
+    pub async fn forward<R: Request + Sync>(
         &self,
         context: &Context,
         request: R,
@@ -222,7 +226,8 @@ impl Controllers {
     where
         ControllerNode: Handle<R>,
     {
-        match self.forward_to_remote(context, &request).await {
+        let forwarded = self.forward_to_remote(context, &|| envelope(context, &request)).await;
+        match forwarded {
             ForwardResult::Local(context) => {
                 let response = self.local.handle(&context, request).await;
                 self.until_caught_up().await;
@@ -239,11 +244,12 @@ impl Controllers {
     }
 
     /// As [`Controllers::forward`], with the response decoded; `None` if there is no response or it cannot be decoded.
-    pub async fn forward_typed<R: ClientRequest + Clone>(&self, context: &Context, request: R) -> Option<R::Response>
+    pub async fn forward_typed<R: ClientRequest + Sync>(&self, context: &Context, request: R) -> Option<R::Response>
     where
         ControllerNode: Handle<R>,
     {
-        match self.forward_to_remote(context, &request).await {
+        let forwarded = self.forward_to_remote(context, &|| envelope(context, &request)).await;
+        match forwarded {
             ForwardResult::Local(context) => match self.local.handle(&context, request).await {
                 HandlerResponse::Now(response) => {
                     self.until_caught_up().await;
@@ -263,7 +269,15 @@ impl Controllers {
 
     /// Forwards a request, with retries, if another node is the active controller. On a timeout or a permanent error,
     /// returns [`ForwardResult::Local`] so that this node's own controller builds the error response.
-    async fn forward_to_remote<R: Request>(&self, context: &Context, request: &R) -> ForwardResult {
+    fn forward_to_remote<'a>(
+        &'a self,
+        context: &'a Context,
+        envelope: MakeEnvelope<'a>,
+    ) -> BoxFuture<'a, ForwardResult> {
+        Box::pin(self.forward_with_retries(context, envelope))
+    }
+
+    async fn forward_with_retries(&self, context: &Context, envelope: MakeEnvelope<'_>) -> ForwardResult {
         let deadline = host::clock::monotonic().plus(self.request_timeout);
         loop {
             match self.route() {
@@ -272,7 +286,7 @@ impl Controllers {
                 Route::Remote(address) => {
                     let forwarded = tokio::select! {
                         biased;
-                        forwarded = self.send_envelope(context, request, &address) => forwarded,
+                        forwarded = self.send_envelope(context, envelope(), &address) => forwarded,
                         () = self.resigned(&address) => Ok(None),
                     };
                     match forwarded {
@@ -295,13 +309,13 @@ impl Controllers {
     /// Sends a request in an Envelope, and waits until this broker has published the resulting metadata change. Returns
     /// `None` if the node at `address` is not the active controller, and [`ForwardResult::Local`] after a permanent
     /// error.
-    async fn send_envelope<R: Request>(
+    async fn send_envelope(
         &self,
         context: &Context,
-        request: &R,
+        envelope: Result<EnvelopeRequest, String>,
         address: &Address,
     ) -> io::Result<Option<ForwardResult>> {
-        let envelope = match envelope(context, request) {
+        let envelope = match envelope {
             Ok(envelope) => envelope,
             Err(error) => {
                 tracing::warn!(%error, "a request cannot be encoded for forwarding");

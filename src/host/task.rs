@@ -1,5 +1,8 @@
 //! Tasks, threads and timers. All of them are started here, so that they inherit the [`System`](system::System) of the
 //! node that starts them.
+//!
+//! Futures and closures are boxed before they are passed to tokio. Otherwise tokio's task code would be compiled again
+//! for each of them.
 
 mod background;
 mod condition;
@@ -10,6 +13,7 @@ mod worker;
 
 use std::io;
 use std::num::NonZeroUsize;
+use std::pin::Pin;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -24,6 +28,10 @@ pub use worker::{StopSignal, Worker};
 
 use crate::clock::{Instant, monotonic};
 use crate::system;
+
+/// A boxed future. Return one from a non-generic function to have a large future compiled only once, in its own crate:
+/// the body of an `async fn` is compiled again in each crate that awaits it.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Builds the program's runtime: one thread per processor for tasks, and a pool for calls that block.
 pub fn runtime() -> io::Result<tokio::runtime::Runtime> {
@@ -43,6 +51,7 @@ pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future<Output: Send + 'static> + Send + 'static,
 {
+    let future: BoxFuture<'static, F::Output> = Box::pin(future);
     tokio::spawn(system::inherit(future))
 }
 
@@ -54,6 +63,7 @@ where
     T: Send + 'static,
     F: FnOnce() -> T + Send + 'static,
 {
+    let call: Box<dyn FnOnce() -> T + Send> = Box::new(call);
     tokio::task::spawn_blocking(system::inherit_call(call)).await
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use controller::{Controller, Event, Reply};
-use host::task;
+use host::task::{self, BoxFuture};
 use metadata::Image;
 use model::{LeaderEpoch, NodeId, Offset};
 use parking_lot::{Mutex, RwLock};
@@ -16,7 +16,7 @@ use crate::active_controller::Submission;
 use crate::change_history::ChangeHistory;
 use crate::driver::{Driver, DriverExit};
 use crate::metadata_state_machine::AppliedImage;
-use crate::publisher::ImagePublisher;
+use crate::publisher::{ImagePublisher, OnApplied};
 use crate::raft::{MessageError, Peers, RestartRequest};
 use crate::raft_instance::{RaftInstance, Shared};
 use crate::settings::QuorumConfig;
@@ -137,23 +137,36 @@ impl Quorum {
         transport: Arc<dyn Transport>,
         on_applied: impl FnMut(&AppliedImage) + Send + 'static,
     ) -> Result<(Self, Arc<Image>), StartError> {
-        let loading = task::blocking(move || {
-            let lock = match lock {
-                Some(lock) => lock,
-                None => DirLock::acquire(&config.dir)?,
-            };
-            let loaded = start::start(&config, host::clock::now())?;
-            Ok::<_, StartError>((config, lock, loaded))
-        });
-        let (config, lock, loaded) = loading.await.map_err(std::io::Error::other)??;
-        let is_only_voter = loaded.voters.ids.len() == 1;
-        let quorum = Self::run(config, lock, loaded, Box::new(controller), transport).await?;
-        if is_only_voter {
-            quorum.elect_self().await?;
-        }
-        let parts = &quorum.parts;
-        let applied = parts.publisher.subscribe(&parts.state_machine, Box::new(on_applied));
-        Ok((quorum, applied.image))
+        Self::start_boxed(config, lock, Box::new(controller), transport, Box::new(on_applied)).await
+    }
+
+    /// Not generic, so that openraft is compiled in this crate and not in the caller's.
+    fn start_boxed(
+        config: QuorumConfig,
+        lock: Option<DirLock>,
+        controller: Box<dyn FnMut() -> Controller + Send>,
+        transport: Arc<dyn Transport>,
+        on_applied: OnApplied,
+    ) -> BoxFuture<'static, Result<(Self, Arc<Image>), StartError>> {
+        Box::pin(async move {
+            let loading = task::blocking(move || {
+                let lock = match lock {
+                    Some(lock) => lock,
+                    None => DirLock::acquire(&config.dir)?,
+                };
+                let loaded = start::start(&config, host::clock::now())?;
+                Ok::<_, StartError>((config, lock, loaded))
+            });
+            let (config, lock, loaded) = loading.await.map_err(std::io::Error::other)??;
+            let is_only_voter = loaded.voters.ids.len() == 1;
+            let quorum = Self::run(config, lock, loaded, controller, transport).await?;
+            if is_only_voter {
+                quorum.elect_self().await?;
+            }
+            let parts = &quorum.parts;
+            let applied = parts.publisher.subscribe(&parts.state_machine, on_applied);
+            Ok((quorum, applied.image))
+        })
     }
 
     async fn run(

@@ -3,7 +3,7 @@
 
 use kafka_protocol::messages::ApiKey;
 use tokio::sync::Semaphore;
-use wire::{EncodedResponse, ServeResult};
+use wire::{EncodedResponse, ServeResult, Work};
 
 use crate::FileSlice;
 
@@ -27,12 +27,7 @@ impl Default for Admission {
 
 impl Admission {
     /// Runs a request's handler once there are permits for its entries. Long-running requests get a separate thread.
-    pub async fn run(
-        &self,
-        api: ApiKey,
-        entries: usize,
-        work: impl Future<Output = ServeResult<FileSlice>> + Send,
-    ) -> ServeResult<FileSlice> {
+    pub async fn run(&self, api: ApiKey, entries: usize, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
         let _permit = match u32::try_from(entries) {
             Ok(permits) if entries > MAX_FREE_ENTRIES => self.0.acquire_many(permits.min(MAX_ENTRIES)).await.ok(),
             _ => None,

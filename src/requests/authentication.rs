@@ -17,7 +17,7 @@ use net::RequestOutcome;
 use parking_lot::Mutex;
 use security::{AuthenticatedUser, Evaluation, Mechanism, SaslError};
 use tracing::{debug, info};
-use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session};
+use wire::{ApiRequestHandler, Context, Handle, HandlerResponse, Header, ServeResult, Session, Work};
 
 use crate::connection::{close_after, to_net_outcome};
 use crate::credentials::{ClientVerifier, Exchange};
@@ -243,12 +243,7 @@ impl State {
 impl ApiRequestHandler for Authenticator {
     type Slice = FileSlice;
 
-    async fn run(
-        &self,
-        _: ApiKey,
-        _: usize,
-        work: impl Future<Output = ServeResult<FileSlice>> + Send,
-    ) -> ServeResult<FileSlice> {
+    async fn run(&self, _: ApiKey, _: usize, work: Work<'_, FileSlice>) -> ServeResult<FileSlice> {
         work.await
     }
 }

@@ -1,6 +1,7 @@
 //! The common command line options, and the traits that run commands.
 
 use std::path::{Path, PathBuf};
+use std::pin::{Pin, pin};
 use std::process::ExitCode;
 
 use crate::cluster::Cluster;
@@ -131,16 +132,21 @@ impl<C: clap::Args + RunLocally> Local<C> {
 
 /// Runs a command, prints its output, and returns the exit code.
 pub fn run(command: impl Run, options: &Options) -> ExitCode {
+    block_on(pin!(command.run(options)), options.json)
+}
+
+/// Not generic, so that the runtime's code is compiled once instead of once per command.
+fn block_on(command: Pin<&mut dyn Future<Output = Result<Report, ToolError>>>, as_json: bool) -> ExitCode {
     let outcome = match host::task::runtime() {
         Ok(runtime) => {
-            let outcome = runtime.block_on(command.run(options));
+            let outcome = runtime.block_on(command);
             // Do not wait for blocking tasks: after a failure, one may still be reading stdin.
             runtime.shutdown_background();
             outcome
         }
         Err(error) => Err(ToolError::Connection(format!("the runtime cannot be started: {error}"))),
     };
-    finish(outcome, options.json)
+    finish(outcome, as_json)
 }
 
 fn finish(outcome: Result<Report, ToolError>, as_json: bool) -> ExitCode {

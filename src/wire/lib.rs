@@ -39,7 +39,7 @@ pub use context::{Context, MetadataNull};
 pub use guard::Malformed;
 pub use listing::Listing;
 pub use serve::{
-    ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, InvalidRequest, ServeResult, Slice, serve,
+    ApiRequestHandler, Chunk, EncodedResponse, Handle, HandlerResponse, InvalidRequest, ServeResult, Slice, Work, serve,
 };
 pub use session::{Session, decode_principal, encode_principal, java_address};
 pub use table::{Api, Header, HeaderError};

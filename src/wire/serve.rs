@@ -2,7 +2,7 @@
 //! `ApiRequestHandler`).
 
 use std::future::Future;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ pub trait ApiRequestHandler: Send + Sync {
         &self,
         api: ApiKey,
         entries: usize,
-        work: impl Future<Output = ServeResult<Self::Slice>> + Send,
+        work: Work<'_, Self::Slice>,
     ) -> impl Future<Output = ServeResult<Self::Slice>> + Send;
 
     /// Returns true if a request must not wait behind large ones. [`Self::run`] then treats it as having no entries.
@@ -64,6 +64,10 @@ pub trait ApiRequestHandler: Send + Sync {
 
 /// The response to a request, or the reason why the request could not be decoded.
 pub type ServeResult<S> = Result<EncodedResponse<S>, InvalidRequest>;
+
+/// The future that serves one request. Its type is erased, so that [`ApiRequestHandler::run`] is compiled once instead
+/// of once per API.
+pub type Work<'a, S> = Pin<&'a mut (dyn Future<Output = ServeResult<S>> + Send)>;
 
 /// Handles the requests of one API.
 pub trait Handle<R: Request>: ApiRequestHandler {
@@ -166,7 +170,7 @@ where
     // Validate the length fields, except in an unsupported version of ApiVersions, whose layout is unknown.
     let entries = if is_unknown_version { 0 } else { guard::check(context.shape(), context.version(), &body)? };
     let is_urgent = node.is_urgent(&context, entries);
-    let work = async move {
+    let work = pin!(async move {
         let request = if is_unknown_version {
             // Ignore the body and decode an empty ApiVersions v0 request.
             R::decode(&mut Bytes::new(), 0)
@@ -181,7 +185,7 @@ where
         let throttle_time = node.throttle_time(&context, size);
         let response = node.handle(&context, request).await;
         Ok(encode_throttled(response, context.correlation_id(), layout, throttle_time, set_throttle_time))
-    };
+    });
     node.run(api, if is_urgent { 0 } else { entries }, work).await
 }
 

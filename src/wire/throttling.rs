@@ -112,7 +112,7 @@ mod tests {
     use model::SecurityProtocol;
 
     use super::*;
-    use crate::{ApiRequestHandler, Context, Handle, Header, ServeResult, Session};
+    use crate::{ApiRequestHandler, Context, Handle, Header, ServeResult, Session, Work};
 
     const TIME: Duration = Duration::from_millis(700);
 
@@ -132,12 +132,7 @@ mod tests {
     impl ApiRequestHandler for Node {
         type Slice = NoFile;
 
-        async fn run(
-            &self,
-            _: ApiKey,
-            _: usize,
-            work: impl Future<Output = ServeResult<NoFile>> + Send,
-        ) -> ServeResult<NoFile> {
+        async fn run(&self, _: ApiKey, _: usize, work: Work<'_, NoFile>) -> ServeResult<NoFile> {
             work.await
         }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use metadata::Image;
-use net::{Frame, PeerInfo};
+use net::{BoundListeners, Frame, PeerInfo, Server};
 use requests::Connection;
 use requests::CredentialStore;
 use requests::{DelegationTokens, JsonWebKeys};
@@ -14,7 +14,14 @@ use super::ControllerNode;
 use super::apis::{APIS, dispatch};
 
 /// Handles the requests that arrive on the controller's listeners.
-pub struct ControllerService(pub Arc<ControllerNode>);
+pub struct ControllerService(Arc<ControllerNode>);
+
+impl ControllerService {
+    /// Starts to accept connections on the controller's listeners.
+    pub fn serve(controller: Arc<ControllerNode>, listeners: BoundListeners) -> Server {
+        listeners.serve(Arc::new(Self(controller)))
+    }
+}
 
 impl net::Service for ControllerService {
     type Connection = Connection;

@@ -2,6 +2,7 @@
 
 use tokio::task::{AbortHandle, JoinError};
 
+use super::BoxFuture;
 use crate::system;
 
 /// A set of tasks that are joined in the order in which they end. Like Tokio's `JoinSet`, except that its tasks inherit
@@ -28,6 +29,7 @@ impl<T: 'static> JoinSet<T> {
         F: Future<Output = T> + Send + 'static,
         T: Send,
     {
+        let future: BoxFuture<'static, T> = Box::pin(future);
         self.0.spawn(system::inherit(future))
     }
 

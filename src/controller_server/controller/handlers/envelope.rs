@@ -1,16 +1,16 @@
 //! Envelope v0: a client's request, forwarded by a broker (KIP-590).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use host::task::BoxFuture;
 use kafka_protocol::messages::{EnvelopeRequest, EnvelopeResponse};
 use model::ErrorCode;
 use model::acl::AclOperation;
 use requests::FileSlice;
-use wire::{Chunk, Context, EncodedResponse, Handle, HandlerResponse, Header, HeaderError, InvalidRequest, Session};
+use wire::{Chunk, Context, EncodedResponse, Handle, HandlerResponse, Header, HeaderError, ServeResult, Session};
 
 use crate::controller::ControllerNode;
 use crate::controller::apis::{APIS, dispatch, is_forwardable};
@@ -48,11 +48,9 @@ impl Handle<EnvelopeRequest> for ControllerNode {
     }
 }
 
-type Dispatched<'a> = Pin<Box<dyn Future<Output = Result<EncodedResponse<FileSlice>, InvalidRequest>> + Send + 'a>>;
-
 impl ControllerNode {
     /// Dispatches the inner request. It cannot be another Envelope, so the recursion ends here.
-    fn dispatch(&self, context: Context, body: Bytes) -> Dispatched<'_> {
+    fn dispatch(&self, context: Context, body: Bytes) -> BoxFuture<'_, ServeResult<FileSlice>> {
         Box::pin(dispatch(self, context, body))
     }
 
