@@ -51,7 +51,7 @@ pub struct NodeConfig {
     pub metadata_log_dir: String,
     /// `cordoned.log.dirs`: directories that get no new replicas. `*` is replaced by all log directories.
     pub cordoned_log_dirs: Vec<String>,
-    /// `controller.quorum.voters`; empty for a dynamic quorum.
+    /// `controller.quorum.voters`; empty if the controllers are found through `bootstrap_servers`.
     pub voters: Vec<Voter>,
     /// `controller.quorum.bootstrap.servers`.
     pub bootstrap_servers: Vec<HostPort>,

@@ -181,6 +181,11 @@ impl Controllers {
         }
     }
 
+    /// Returns the level of `kraft.version` in the metadata applied on this node.
+    pub fn kraft_version(&self) -> i16 {
+        self.images.borrow().kraft_version
+    }
+
     /// Records that this broker has published the metadata below `end`.
     pub fn set_published(&self, end: Offset) {
         self.published.send_if_modified(|before| std::mem::replace(before, end) != end);

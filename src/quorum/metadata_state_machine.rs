@@ -39,6 +39,9 @@ pub struct AppliedImage {
     pub end: Offset,
     /// The epoch of the last record in it.
     pub epoch: LeaderEpoch,
+    /// The level of `kraft.version`: 1 if the log stores the voters (a dynamic quorum, KIP-853), else 0. It comes from a
+    /// control record, so it is not among the features in `image`.
+    pub kraft_version: i16,
 }
 
 /// Fatal failure of the state machine.
@@ -223,7 +226,8 @@ impl MetadataStateMachine {
             return unconfirmed.confirmed.clone();
         }
         let image = Arc::new(self.image.visible().clone());
-        AppliedImage { image, end: self.mark.position.end, epoch: self.mark.position.epoch }
+        let OffsetAndEpoch { end, epoch } = self.mark.position;
+        AppliedImage { image, end, epoch, kraft_version: self.kraft_state.kraft_version }
     }
 
     /// Returns the end offset and epoch of the published image.

@@ -370,9 +370,10 @@ fn replay_replacement(dir: &Path, latest: Option<SnapshotId>, mark: &Mark) -> Re
 
 /// Returns the state to publish while the log's tail may be uncommitted: the state in the latest snapshot.
 fn unconfirmed(dir: &Path, latest: Option<SnapshotId>, replaces_log: bool) -> Result<Unconfirmed, StartError> {
-    let image = Arc::new(replay_snapshot(dir, latest)?.image);
+    let snapshot = replay_snapshot(dir, latest)?;
+    let (image, kraft_version) = (Arc::new(snapshot.image), snapshot.kraft_state.kraft_version);
     let (end, epoch) = latest.map_or_else(Default::default, |id| (id.end, id.epoch));
-    Ok(Unconfirmed { confirmed: AppliedImage { image, end, epoch }, replaces_log })
+    Ok(Unconfirmed { confirmed: AppliedImage { image, end, epoch, kraft_version }, replaces_log })
 }
 
 /// Rejects unsupported feature levels, because they allow records that this version of Ottla cannot read.

@@ -17,8 +17,8 @@ pub struct ListenerApis<'a> {
     pub image: &'a Image,
     /// Offset of the last metadata record in the image.
     pub offset: i64,
-    /// True if the quorum is dynamic: `kraft.version` is 1.
-    pub has_dynamic_voters: bool,
+    /// The level of `kraft.version`, which is not in the image.
+    pub kraft_version: i16,
 }
 
 /// Builds the response of a broker or a controller. A request in an unsupported version gets UNSUPPORTED_VERSION. That
@@ -50,9 +50,8 @@ pub fn api_versions_response(
                 .with_min_version(feature.min)
                 .with_max_version(feature.max)
         });
-    // Add `kraft.version` separately, because it is not in the metadata image. Its level is 1 for a dynamic quorum,
-    // that is, when `controller.quorum.voters` is not set.
-    let kraft = listener_apis.has_dynamic_voters.then_some(("kraft.version", 1));
+    // Features at level 0 are not listed.
+    let kraft = Some(("kraft.version", listener_apis.kraft_version)).filter(|(_, level)| *level > 0);
     let finalized = listener_apis.image.features.iter().map(|(name, level)| (name.as_ref(), *level));
     let finalized = finalized.chain(kraft).map(|(name, level): (&str, i16)| {
         FinalizedFeatureKey::default().with_name(text(name)).with_min_version_level(level).with_max_version_level(level)

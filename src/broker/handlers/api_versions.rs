@@ -22,7 +22,7 @@ impl Handle<ApiVersionsRequest> for Node {
             apis: if self.metrics.are_served() { APIS } else { &WITHOUT_CLIENT_TELEMETRY },
             image: &published.image,
             offset: published.offset,
-            has_dynamic_voters: self.config().voters.is_empty(),
+            kraft_version: self.controllers.kraft_version(),
         };
         api_versions_response(context, &request, &listener_apis).into()
     }

@@ -22,8 +22,8 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    AlterClientQuotasRequest, BrokerId, CreateTopicsRequest, DescribeQuorumRequest, EnvelopeRequest,
-    IncrementalAlterConfigsRequest, MetadataRequest, ProduceRequest, RequestHeader,
+    AlterClientQuotasRequest, ApiVersionsRequest, BrokerId, CreateTopicsRequest, DescribeQuorumRequest,
+    EnvelopeRequest, IncrementalAlterConfigsRequest, MetadataRequest, ProduceRequest, RequestHeader,
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 use model::batch::{BatchBuilder, BatchSettings};
@@ -126,6 +126,31 @@ async fn each_broker_creates(nodes: &Nodes, brokers: &[usize], replicas: i16) {
             "{response:?}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kraft_version_comes_from_the_metadata_log_and_not_from_the_configuration() {
+    let (dir, controller) = (tempfile::tempdir().unwrap(), free_port());
+    let config = |quorum: &str| {
+        let text = format!(
+            "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\nlog.dirs={}\n\
+             listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{controller}\n{quorum}127.0.0.1:{controller}\n",
+            dir.path().display(),
+        );
+        NodeConfig::from_text(&text, &[]).unwrap()
+    };
+    let dynamic_quorum = broker::FormatOptions { standalone: true, ..Default::default() };
+    broker::format(&config("controller.quorum.bootstrap.servers="), CLUSTER, dynamic_quorum).unwrap();
+    let node = Running::start(config("controller.quorum.voters=1@")).await.unwrap();
+    for port in [node.addresses()[0].port(), controller] {
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name(name("test"))
+            .with_client_software_version(name("1"));
+        let features = send(port, 4, request).await.finalized_features;
+        let kraft = features.iter().find(|feature| feature.name.as_str() == "kraft.version");
+        assert_eq!(kraft.map(|feature| feature.max_version_level), Some(1), "{features:?}");
+    }
+    node.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -19,7 +19,7 @@ impl Handle<ApiVersionsRequest> for ControllerNode {
             apis: APIS,
             image: &applied.image,
             offset: applied.end.0 - 1,
-            has_dynamic_voters: self.config.voters.is_empty(),
+            kraft_version: applied.kraft_version,
         };
         api_versions_response(context, &request, &listener_apis).into()
     }

@@ -34,11 +34,11 @@ impl Handle<UpdateFeaturesRequest> for ControllerNode {
                 _ => UpgradeType::Unknown,
             },
         });
+        let kraft_version = self.images.borrow().kraft_version;
         let event = UpdateFeatures {
             updates: updates.collect(),
             validate_only: request.validate_only,
-            // `kraft.version` is 0 if static voters are configured, and 1 otherwise.
-            kraft_version: i16::from(self.config.voters.is_empty()),
+            kraft_version,
             voters: self.quorum.iter().flat_map(|quorum| quorum.voters().iter().copied()).collect(),
         };
         let response = UpdateFeaturesResponse::default().with_error_message(None);
