@@ -105,20 +105,20 @@ pub fn hostile(args: &[String]) -> Result<bool> {
 
     let report = Report::default();
     let checks = [
-        Check::new("it lives, and did not panic", || verify_alive(&running)),
-        Check::new("an honest client sees no error, and waits not long", || {
+        Check::new("the broker is still running and did not panic", || verify_alive(&running)),
+        Check::new("a well-behaved client gets prompt responses and no errors", || {
             client.verify(Duration::from_millis(max_ms))
         }),
-        Check::new("kcat beside them sees no error", || kcat.verify()),
-        Check::new("kcat logs in over TLS beside them", || secure_kcat.verify()),
+        Check::new("kcat sees no error during the attacks", || kcat.verify()),
+        Check::new("kcat logs in over TLS during the attacks", || secure_kcat.verify()),
         Check::new("resident memory stays bounded", || {
             let mib = peak >> 10;
             // Enforce the limit for Ottla only; Apache Kafka's memory is just reported.
             ensure!(mib > 0 && (mib <= max_mib || contender != Contender::Ottla), "used {mib} MiB, limit {max_mib}");
             Ok(format!("resident memory peaked at {mib} MiB"))
         }),
-        Check::new("afterwards everything is there and works", || client.afterwards(&site.address())),
-        Check::new("connections that ended are forgotten", || verify_sockets_closed(&running)),
+        Check::new("afterwards no record is lost and a topic can be created", || client.afterwards(&site.address())),
+        Check::new("the sockets of disconnected clients are closed", || verify_sockets_closed(&running)),
     ];
     report.run(&checks, 1);
     let passed = report.conclude();

@@ -96,7 +96,7 @@ pub const LISTED: &[Difference] = &[
         reason: "Ottla's log levels cannot change at run time: RUST_LOG sets them at startup.",
     },
     Difference {
-        step: r"DescribeConfigs v[0-9]+ (.* (0|1|3|99|-1) x |one of each|two of each|texts that are no UTF-8|Resources.ConfigurationKeys null)",
+        step: r"DescribeConfigs v[0-9]+ (.* (0|1|3|99|-1) x |one of each|two of each|invalid UTF-8|Resources.ConfigurationKeys null)",
         line: r"error_?message: .(This most likely|Unexpected resource type)",
         reason: "Ottla's error message names the unknown resource type; Apache Kafka's is generic.",
     },
@@ -125,8 +125,7 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^three: UpdateFeatures v[12] the quorum kind ",
         line: r"",
-        reason: "Ottla cannot upgrade a static quorum to a dynamic one, which stores its voters in the metadata log \
-                 (KIP-1186).",
+        reason: "Ottla cannot upgrade a static quorum to a dynamic one (KIP-853).",
     },
     Difference {
         step: r"^controller: FetchSnapshot v[01] (one that|another|an epoch)",
@@ -143,8 +142,8 @@ pub const LISTED: &[Difference] = &[
     Difference {
         step: r"^controller: Fetch v1[3-7] (below zero|without an? |an epoch |a last epoch |far after )",
         line: r"",
-        reason: "If the fetch offset or an epoch is negative or too large, Ottla returns the diverging epoch or a \
-                 leader epoch error; Apache Kafka returns INVALID_REQUEST. Apache Kafka also reports a log start \
-                 offset of 0 in error responses, and omits node endpoints before Fetch v17.",
+        reason: "Apache Kafka answers an out-of-range fetch offset or epoch with INVALID_REQUEST. Ottla treats such \
+                 a fetch like any other: it returns the diverging epoch, or a leader epoch error. Apache Kafka also \
+                 reports a log start offset of 0 in error responses, and omits node endpoints before Fetch v17.",
     },
 ];

@@ -30,7 +30,7 @@ pub fn run(client: &mut Client) -> Result<()> {
                 place.copy_from_slice(BYTES);
             }
         }
-        client.send_body("texts that are no UTF-8", *key, version, &body, |response| {
+        client.send_body("invalid UTF-8", *key, version, &body, |response| {
             let mut lines = generated::sorted(response).lines();
             lines.retain(|line| !line.contains("usablebytes: "));
             lines

@@ -68,7 +68,6 @@ fn creation(client: &mut Client) -> Result<()> {
             let label = topic.name.chars().take(30).collect::<String>();
             let sort = |it: &mut kafka_protocol::messages::CreateTopicsResponse| {
                 for topic in &mut it.topics {
-                    topic.configs.iter_mut().flatten().for_each(|_| {});
                     if let Some(configs) = &mut topic.configs {
                         configs.sort_by(|a, b| a.name.cmp(&b.name));
                     }

@@ -52,7 +52,7 @@ const FATAL: [&str; 3] = ["panicked at", "memory allocation", "OutOfMemoryError"
 /// two CPUs.
 const CLIENTS: usize = 2;
 const CREATION: &str = "20,000 unknown topics, to be created";
-const WAITING: &str = "512 fetches of 1,000 partitions that wait";
+const WAITING: &str = "512 waiting fetches of 1,000 partitions";
 /// Consumer groups with many members.
 const GROUPS: [(&str, usize, Subscriptions); 2] = [
     ("5,000 members in one group", 5000, Subscriptions::OneTopic),
@@ -140,7 +140,9 @@ fn run_checks(dir: &Path, count: usize, limits: Limits, options: &Options, repor
         checks.push(Check::new(format!("{size}: {}", kind.name), || lock().run_kind(kind)));
     }
     ensure!(!checks.is_empty() || wanted(CREATION), "no kind of request has a name that starts with `{prefix}`");
-    checks.push(Check::new(format!("{size}: afterwards everything is there and works"), || lock().afterwards()));
+    checks.push(Check::new(format!("{size}: afterwards no record is lost and a topic can be created"), || {
+        lock().afterwards()
+    }));
     // Run this check near the end: if the broker did create the topics, they would slow down later checks.
     if wanted(CREATION) {
         checks.push(Check::new(format!("{size}: {CREATION}"), || lock().create_topics(&creation)));

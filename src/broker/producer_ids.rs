@@ -12,8 +12,8 @@ use crate::node::Node;
 
 /// The number of unused ids at which the next block is requested: a tenth of a block.
 const PREFETCH_AT: i64 = 100;
-/// The maximum wait for a block, measured from the start of its allocation. If the controller hangs, successive
-/// requests thus share one deadline instead of each waiting this long.
+/// The maximum wait for a block, measured from the start of its allocation. All InitProducerId requests that
+/// wait for the same block share this deadline.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// The producer ids that this broker can hand out.

@@ -53,7 +53,7 @@ pub async fn page(request: &Request, mut cluster: Cluster) -> Result<Markup, Fai
             (groups::table(&listed, &lags))
         }
         @if lags.len() > MAX_GROUPS {
-            p.quiet { "The " (MAX_GROUPS) " groups with the highest lag, of " (layout::number(lags.len() as i64)) "." }
+            p.quiet { "The " (MAX_GROUPS) " groups with the highest lag (" (layout::number(lags.len() as i64)) " in all)." }
         }
         (producers)
         h2 { "Configurations" }

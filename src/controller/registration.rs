@@ -102,7 +102,7 @@ impl Controller {
     /// - The previous process is presumed to have ended ([`crate::sessions::BrokerSessions::has_ended`]).
     ///
     /// The broker in the controller's own process is exempt from both conditions, since it restarts with the
-    /// controller. The exemption ends once that broker has sent a heartbeat to this active controller.
+    /// controller. The exemption ends once that broker has sent its first heartbeat since this node became active.
     fn replaces_ended_process(&self, existing: &RegisterBrokerRecord, request: &RegisterBroker) -> bool {
         let is_exempt = request.broker == self.config.node_id && !self.sessions.has_sent_heartbeat(request.broker);
         let shares_log_dir = request.log_dirs.iter().any(|dir| existing.log_dirs.contains(dir));

@@ -25,7 +25,7 @@ const FIRST_HEARTBEAT_MS: i64 = 500;
 pub(crate) struct BrokerSessions {
     timeout_ms: i64,
     /// The time that was passed to the latest call to [`BrokerSessions::advance`].
-    wall: Option<Timestamp>,
+    last_advance: Option<Timestamp>,
     elapsed: Elapsed,
     brokers: BTreeMap<NodeId, BrokerSession>,
 }
@@ -68,7 +68,7 @@ impl BrokerSession {
 
 impl BrokerSessions {
     pub(crate) fn new(timeout_ms: i32) -> Self {
-        Self { timeout_ms: i64::from(timeout_ms).max(1), wall: None, elapsed: 0, brokers: BTreeMap::new() }
+        Self { timeout_ms: i64::from(timeout_ms).max(1), last_advance: None, elapsed: 0, brokers: BTreeMap::new() }
     }
 
     /// Removes all sessions.
@@ -87,8 +87,8 @@ impl BrokerSessions {
     /// One call advances the clock by at most two check intervals, however far `now` has jumped. Without this limit, a
     /// controller that was paused would expire the sessions of healthy brokers.
     pub(crate) fn advance(&mut self, image: &Image, now: Timestamp) -> Elapsed {
-        let passed = self.wall.map_or(0, |wall| now.0.saturating_sub(wall.0));
-        self.wall = Some(now);
+        let passed = self.last_advance.map_or(0, |last| now.0.saturating_sub(last.0));
+        self.last_advance = Some(now);
         self.elapsed += passed.clamp(0, 2 * self.check_interval_ms());
         self.brokers.retain(|id, session| image.brokers.get(id).is_some_and(|it| it.broker_epoch == session.epoch));
         for (id, broker) in &image.brokers {

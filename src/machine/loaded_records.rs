@@ -22,8 +22,8 @@ impl LoadedRecords {
         Self { scopes, end }
     }
 
-    /// Returns the offset up to which the log must be committed before effects in `scope`, such as responses, are
-    /// released; `None` if those effects do not depend on the loaded records.
+    /// Returns the offset up to which the log must be committed before a request about `scope` gets its response.
+    /// Returns `None` if the loaded records did not change that part of the state.
     pub(crate) fn dependency(&self, scope: Scope) -> Option<Offset> {
         let depends = match scope {
             Scope::Independent => false,

@@ -150,7 +150,7 @@ struct Writer {
     /// True if a checkpoint [`Limit`](crate::checkpoints::Limit) is pending: the recovery point was lowered in memory,
     /// but not yet on disk. The limit must be applied before the next roll. With the old recovery point on disk,
     /// recovery could trust the rolled segment's indexes, which were rebuilt and are not synced yet.
-    is_limited: bool,
+    has_pending_limit: bool,
     closed: bool,
 }
 
@@ -264,7 +264,7 @@ impl Log {
 
     /// Marks the log's corruption as reported; returns true the first time. The log stays online, and
     /// [`Log::is_corrupt`] is not affected.
-    pub fn mark_corrupt(&self) -> bool {
+    pub fn mark_corruption_reported(&self) -> bool {
         !self.corruption_reported.swap(true, Ordering::AcqRel)
     }
 

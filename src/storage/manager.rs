@@ -243,7 +243,7 @@ impl LogManager {
             StorageError::Closed => {}
             StorageError::Corrupt(reason) => {
                 // Report the corruption at error level only once: clients keep retrying the read.
-                if log.mark_corrupt() {
+                if log.mark_corruption_reported() {
                     tracing::error!(
                         partition = %at, dir = %log.dir().display(), reason,
                         "the partition's log is corrupt"

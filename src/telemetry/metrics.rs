@@ -156,7 +156,7 @@ metrics! {
     Gauge REASSIGNING_PARTITIONS "kafka.server:type=ReplicaManager,name=ReassigningPartitions"
         "Partitions led by this broker whose replicas are being reassigned.";
     Gauge LATE_TRANSACTIONS "kafka.server:type=ReplicaManager,name=PartitionsWithLateTransactionsCount"
-        "Partitions with a transaction that has been open for longer than transaction.max.timeout.ms.";
+        "Partitions whose oldest open transaction has been idle for transaction.max.timeout.ms plus five minutes.";
     Counter ISR_SHRINKS "kafka.server:type=ReplicaManager,name=IsrShrinksPerSec" "Replicas that fell out of sync.";
     Counter ISR_EXPANDS "kafka.server:type=ReplicaManager,name=IsrExpandsPerSec" "Replicas that rejoined the ISR.";
 

@@ -51,10 +51,10 @@ impl Cluster<'_> {
         }
         let (time_to_rejoin, longest_gap) = self.restart(id)?;
         self.figures.add(format!("back in every ISR after {signal}"), time_to_rejoin);
-        self.figures.add("longest response gap while one comes back", longest_gap);
+        self.figures.add("longest response gap while a node rejoins", longest_gap);
         Ok(summary
             + &format!(
-                " back in every ISR {} ms after its start, longest response gap then {} ms",
+                " back in every ISR {} ms after its start, longest response gap meanwhile {} ms",
                 ms(time_to_rejoin),
                 ms(longest_gap)
             ))

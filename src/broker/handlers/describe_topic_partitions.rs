@@ -42,7 +42,7 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
             let is_authorized = rights.topic(AclOperation::Describe, name);
             if !is_authorized && !all_topics {
                 // Return the same error whether or not the topic exists, so that its existence is not disclosed.
-                let error_entry = unknown_topic(name, ErrorCode::TopicAuthorizationFailed);
+                let error_entry = error_topic(name, ErrorCode::TopicAuthorizationFailed);
                 denied.push(error_entry.with_is_internal(false));
             }
             is_authorized
@@ -60,7 +60,7 @@ impl Handle<DescribeTopicPartitionsRequest> for Node {
             }
             let Some(topic) = image.topic(&name) else {
                 if !all_topics {
-                    let error_entry = unknown_topic(&name, error_for(&name));
+                    let error_entry = error_topic(&name, error_for(&name));
                     response.topics.push(error_entry.with_topic_authorized_operations(operations(&name)));
                 }
                 continue;
@@ -111,7 +111,7 @@ fn error_for(name: &TopicName) -> ErrorCode {
     }
 }
 
-fn unknown_topic(name: &TopicName, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
+fn error_topic(name: &TopicName, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic::default()
         .with_error_code(error.code())
         .with_name(Some(topic_name(name)))

@@ -51,11 +51,11 @@ impl Handle<MetadataRequest> for Node {
                 for id in &by_id {
                     topics.push(match image.topic_by_id(*id) {
                         Some(topic) if !rights.topic(AclOperation::Describe, &topic.name) => {
-                            denied.push(unknown_topic(None, *id, ErrorCode::TopicAuthorizationFailed));
+                            denied.push(error_topic(None, *id, ErrorCode::TopicAuthorizationFailed));
                             continue;
                         }
                         Some(topic) => describe_topic(image, topic, context),
-                        None => unknown_topic(None, *id, ErrorCode::UnknownTopicId),
+                        None => error_topic(None, *id, ErrorCode::UnknownTopicId),
                     });
                 }
                 if by_id.is_empty() {
@@ -64,7 +64,7 @@ impl Handle<MetadataRequest> for Node {
                     let (names, forbidden): (Vec<_>, Vec<_>) =
                         names.into_iter().partition(|name| rights.topic(AclOperation::Describe, name));
                     let error = ErrorCode::TopicAuthorizationFailed;
-                    let forbidden = forbidden.iter().map(|name| unknown_topic(Some(name), TopicId::ZERO, error));
+                    let forbidden = forbidden.iter().map(|name| error_topic(Some(name), TopicId::ZERO, error));
                     denied.extend(forbidden.map(|topic| topic.with_is_internal(false)));
                     let (known, mut missing): (Vec<_>, Vec<_>) =
                         names.into_iter().partition(|name| image.topic(name).is_some());
@@ -76,7 +76,7 @@ impl Handle<MetadataRequest> for Node {
                         missing.retain(|name| {
                             let may_create = rights.topic(AclOperation::Create, name);
                             if !may_create {
-                                denied.push(unknown_topic(Some(name), TopicId::ZERO, error));
+                                denied.push(error_topic(Some(name), TopicId::ZERO, error));
                             }
                             may_create
                         });
@@ -162,7 +162,7 @@ where
 }
 
 /// Returns the response entry for a topic with an error. The topic may exist, as with TOPIC_AUTHORIZATION_FAILED.
-fn unknown_topic(name: Option<&TopicName>, id: TopicId, error: ErrorCode) -> MetadataResponseTopic {
+fn error_topic(name: Option<&TopicName>, id: TopicId, error: ErrorCode) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_error_code(error.code())
         .with_name(name.map(topic_name))
@@ -189,7 +189,7 @@ impl Node {
                     Ok(()) => errors.get(name).copied().unwrap_or(ErrorCode::UnknownTopicOrPartition),
                     Err(_) => ErrorCode::InvalidTopicException,
                 };
-                unknown_topic(Some(name), TopicId::ZERO, error)
+                error_topic(Some(name), TopicId::ZERO, error)
             }
         });
         described.collect()
@@ -203,7 +203,7 @@ impl Node {
         let topics = requested.iter().map(|topic| {
             // Replace a null name with an empty one: responses before v12 do not allow a null name.
             let name = topic.name.as_ref().map_or_else(|| TopicName::from(""), |name| name.to_string().into());
-            unknown_topic(Some(&name), topic.topic_id.into(), error)
+            error_topic(Some(&name), topic.topic_id.into(), error)
         });
         MetadataResponse::default().with_topics(topics.collect()).with_controller_id(BrokerId(-1))
     }

@@ -24,7 +24,7 @@ keys! {
     "share.auto.offset.reset" String "latest" Validator::OffsetReset, Medium Resource,
         "Start offset in partitions new to the group: latest, earliest, or by_duration:<ISO 8601 duration>.";
     "share.isolation.level" String "read_uncommitted" Validator::OneOf(&["read_committed", "read_uncommitted"]), Medium Resource,
-        "Isolation level: read_committed delivers records of transactions only after the commit.";
+        "Isolation level: with read_committed, records are delivered only after their transaction commits.";
     "share.renew.acknowledge.enable" Boolean "true" any(), Medium Resource,
         "Permits members to renew the lock on a record.";
     "share.assignment.interval.ms" Int "1000" at_least(0), Medium Resource,

@@ -12,7 +12,7 @@ keys! {
     "initial.broker.registration.timeout.ms" Int "60000" any(), Medium ReadOnly,
         "Maximum time for a starting broker to register with the active controller.";
     "broker.heartbeat.interval.ms" Int "2000" any(), Medium ReadOnly,
-        "Interval between heartbeats to the active controller. At most half the session timeout.";
+        "Interval between heartbeats to the active controller. Keep it at or below half of the session timeout.";
     "broker.session.timeout.ms" Int "9000" any(), Medium ReadOnly,
         "If a broker sends no heartbeat for this long, the controller fences it and elects new partition leaders.";
     "controller.listener.names" List required Validator::List { of: &[], empty: false, null: false }, High ReadOnly,

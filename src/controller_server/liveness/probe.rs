@@ -24,7 +24,7 @@ const INCONCLUSIVE_MS: &[u64] = &[100, 250, 500, 1_000];
 /// After a reconnect, a broker that does not respond to ApiVersions within this time is reported as not serving.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// A connection that lasts this long counts as stable, and resets the reconnect backoff.
-const ACCEPTED_MS: u64 = 5_000;
+const STABLE_CONNECTION_MS: u64 = 5_000;
 
 /// History of the broker's connections.
 #[derive(Clone, Copy, Default)]
@@ -87,7 +87,7 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                 let (sends_request, responded) = (connection.sends_request(), AtomicBool::new(false));
                 let mut ended = std::pin::pin!(connection.until_end(&responded));
                 let end = loop {
-                    let is_new = since.elapsed_ms() < ACCEPTED_MS;
+                    let is_new = since.elapsed_ms() < STABLE_CONNECTION_MS;
                     let is_silent = || history.was_closed && sends_request && !responded.load(Ordering::Relaxed);
                     let reported_in = history.reported_in;
                     let is_unreported = |status: &Status| status.active && Some(status.epoch) != reported_in;
@@ -110,7 +110,7 @@ pub async fn watch(quorum: Arc<Quorum>, broker: Arc<RegisterBrokerRecord>) {
                         }
                     }
                 };
-                if since.elapsed_ms() >= ACCEPTED_MS {
+                if since.elapsed_ms() >= STABLE_CONNECTION_MS {
                     close_backoff = RetryDelay::default();
                 }
                 other_backoff = RetryDelay::default();

@@ -10,7 +10,7 @@ const MIN_RATE: u64 = 32;
 /// Bytes per message: initial, minimum and maximum. On a link of 4 Mbit/s a message of the initial size takes an eighth
 /// of a second to send, and may delay heartbeats by that much.
 const MESSAGE_BYTES: (usize, usize, usize) = (64 << 10, 8 << 10, 1 << 20);
-/// Target range for a message's round-trip time: the message size grows below this range, and shrinks above it.
+/// Target range for a message's round-trip time. Faster responses increase the message size; slower ones reduce it.
 const TARGET_MS: (u64, u64) = (200, 600);
 
 /// Measurements of a link.

@@ -145,7 +145,7 @@ impl Log {
                 // Mark the leader epoch file and the partition's directory entry as unsynced, unless a clean shutdown
                 // has already synced them.
                 unsynced: Unsynced { name: !options.clean, files: true, epochs: !options.clean },
-                is_limited: false,
+                has_pending_limit: false,
                 closed: false,
             }),
             flushing: Mutex::new(()),
@@ -167,7 +167,7 @@ impl Log {
         log.publish_unstable(&writer);
         if options.recovery_point > log.recovery_checkpoint() {
             log.limit_checkpoints(Limit { recovery_point: log.recovery_checkpoint(), end: Offset(i64::MAX) });
-            writer.is_limited = true;
+            writer.has_pending_limit = true;
         }
         drop(writer);
         log

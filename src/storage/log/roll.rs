@@ -60,9 +60,9 @@ impl Log {
     }
 
     fn begin_segment(&self, writer: &mut Writer, old: &Arc<Segment>, base: Offset, now: Timestamp) -> io::Result<()> {
-        // If the recovery point was lowered only in memory (`is_limited`), checkpoint it now. `old` is about to be
+        // If the recovery point was lowered only in memory (`has_pending_limit`), checkpoint it now. `old` is about to be
         // sealed with unsynced indexes, and a stale checkpoint could make recovery trust them.
-        if std::mem::take(&mut writer.is_limited) {
+        if std::mem::take(&mut writer.has_pending_limit) {
             self.apply_checkpoint_limits()?;
         }
         let config = self.config.load();

@@ -20,7 +20,7 @@ use target::Target;
 /// The options of `ottla group seek`.
 #[derive(Debug, clap::Args)]
 pub struct SeekArgs {
-    /// The name of the group. It need not exist yet.
+    /// The name of the group. The group does not have to exist yet.
     #[arg(add = completion::groups())]
     group: String,
     /// Topics, or some of their partitions; by default, all partitions with a committed offset.

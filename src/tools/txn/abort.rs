@@ -22,7 +22,7 @@ pub struct AbortArgs {
     topic: String,
     /// The partition.
     partition: i32,
-    /// The offset at which the transaction starts, as `ottla txn hanging` shows it.
+    /// The offset at which the transaction starts, as shown by `ottla txn hanging`.
     #[arg(long, value_name = "OFFSET")]
     start_offset: i64,
     /// Only checks whether an open transaction starts at the given offset.

@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_offsets_open_transactions_and_disagreeing_consumers_are_detected() {
+    fn detects_wrong_offsets_and_unfinished_transactions_and_disagreeing_consumers() {
         let after = |change: fn(&mut History)| {
             let mut history = valid();
             change(&mut history);

@@ -87,7 +87,8 @@ impl Model {
             holders.extend(up_to_date);
         }
         if is_cancel && !new.isr.iter().any(|id| old.isr.contains(id)) {
-            *holders = new.isr.iter().copied().collect(); // Cancelling the reassignment accepts the data loss.
+            // The cancellation replaced the whole ISR. That is an unclean election, which is allowed to lose records.
+            *holders = new.isr.iter().copied().collect();
         }
         if new.leader == NodeId::NONE || new.leader == old.leader {
             return;

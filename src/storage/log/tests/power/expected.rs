@@ -31,16 +31,16 @@ pub(super) struct ExpectedLog {
     /// The highest log start offset that the log may have after a power cut.
     start: i64,
     /// A counter that gives each idempotent batch a new producer epoch. Holds the most recently used epoch.
-    sequence: i32,
+    producer_epoch: i32,
     /// The log end offset at shutdown, if the last step was a clean shutdown.
     closed: Option<i64>,
 }
 
 impl ExpectedLog {
     pub(super) fn new(compacted: bool) -> Self {
-        let (records, former, synced, start, sequence) = Default::default();
+        let (records, former, synced, start, producer_epoch) = Default::default();
         let mark = host::random::uuid().0.as_u128();
-        Self { compacted, mark, epoch: 0, records, former, synced, start, sequence, closed: None }
+        Self { compacted, mark, epoch: 0, records, former, synced, start, producer_epoch, closed: None }
     }
 
     pub(super) fn begin_step(&mut self) {
@@ -55,8 +55,8 @@ impl ExpectedLog {
         if producer >= 0 {
             settings.producer_id = ProducerId(producer);
             // Each batch gets a new producer epoch, so that its base sequence can always be 0.
-            self.sequence += 1;
-            settings.producer_epoch = ProducerEpoch(self.sequence as i16);
+            self.producer_epoch += 1;
+            settings.producer_epoch = ProducerEpoch(self.producer_epoch as i16);
             settings.base_sequence = Sequence(0);
         }
         let mut builder = BatchBuilder::new(settings);
@@ -91,8 +91,8 @@ impl ExpectedLog {
         // Truncate nothing if the chosen batch starts below the log start offset.
         let to = if base < log.start_offset() { log.end_offset() } else { base };
         self.former.push(self.records.clone());
-        // Also save the records that the log actually contains, because `self.records` still includes those that
-        // compaction has removed. If an interrupted truncation removes a key's newest record, the key can vanish.
+        // Also save the log's actual records, which lack those that compaction has removed. After an interrupted
+        // truncation a key may have no record at all: compaction removed the older ones, and the truncation the newest.
         self.former.push(records(log));
         self.records.retain(|record| record.offset < to.0);
         self.synced.1 = self.synced.1.min(to.0);
@@ -131,8 +131,8 @@ impl ExpectedLog {
         let (start, end) = (log.start_offset().0, log.end_offset().0);
         let found = records(log);
         let synced_upto = self.synced.0.min(self.synced.1);
-        // Accept a log start offset above `self.start` only if the file system has no journal and no segment was
-        // synced. In that case the first of several segments can disappear.
+        // A file system without a journal can lose the first segment and keep later ones, if none of them was synced.
+        // In all other cases the log must not start above `self.start`.
         let starts_too_high = start > self.start && (names == Names::Journaled || synced_upto > self.start);
         assert!(!starts_too_high, "the log starts at {start}, but should start at or below {}", self.start);
         let expected = |history: &Vec<Record>| {
