@@ -123,7 +123,9 @@ fn plan(options: &Options, contender: Contender, rounds: u64) -> Result<cluster:
     let kind = match contender {
         Contender::Ottla => Kind::Ottla,
         Contender::Kafka => Kind::Kafka,
-        Contender::Floor | Contender::Metrics => bail!("--cluster runs only against ottla or kafka"),
+        Contender::Floor | Contender::Metrics | Contender::Baseline => {
+            bail!("--cluster runs only against ottla or kafka")
+        }
     };
     let mut configs = Vec::new();
     let transactions = options.has("transactions");

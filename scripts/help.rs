@@ -54,7 +54,8 @@ NAMES              only the checks whose names contain one of these words
 --quick            a short run, fast enough to repeat after every change
 --only A,B         only the benchmarks whose names start with A or B, such as start,load-12,wide
 --against A,B      the servers to compare (ottla,kafka,floor); `floor` is the minimal server,
-                   and `metrics` is Ottla with its metrics scraped every 5 seconds
+                   `metrics` is Ottla with its metrics scraped every 5 seconds,
+                   and `baseline` is another build of Ottla, named in $OTTLA_BASELINE
 --rounds N         take the median of N rounds (3; 1 with --quick)
 --mib N            the size of the load, in MiB
 --seconds N        the duration of the load

@@ -23,10 +23,12 @@ pub enum Contender {
     Floor,
     /// Ottla with `--metrics`, scraped every five seconds.
     Metrics,
+    /// Another build of Ottla, for example from before a change: the program in `$OTTLA_BASELINE`.
+    Baseline,
 }
 
 impl Contender {
-    const ALL: [Self; 4] = [Self::Ottla, Self::Kafka, Self::Floor, Self::Metrics];
+    const ALL: [Self; 5] = [Self::Ottla, Self::Kafka, Self::Floor, Self::Metrics, Self::Baseline];
 
     pub fn text(self) -> &'static str {
         match self {
@@ -34,6 +36,7 @@ impl Contender {
             Self::Kafka => "kafka",
             Self::Floor => "floor",
             Self::Metrics => "metrics",
+            Self::Baseline => "baseline",
         }
     }
 
@@ -85,7 +88,7 @@ impl Site {
     /// The directory cannot be formatted.
     pub fn on(name: Contender, node: Node) -> Result<Self> {
         match name {
-            Contender::Ottla | Contender::Metrics => node.format(Kind::Ottla)?,
+            Contender::Ottla | Contender::Metrics | Contender::Baseline => node.format(Kind::Ottla)?,
             Contender::Kafka => node.format(Kind::Kafka)?,
             Contender::Floor => (),
         }
@@ -157,11 +160,11 @@ impl Site {
     pub fn spawn(&self) -> Result<Process> {
         let dir = self.dir();
         let mut command = match self.name {
-            Contender::Ottla | Contender::Metrics => {
-                let mut ottla = Command::new(paths::ottla()?);
-                ottla.args(["serve", "--config"]).arg(self.node.properties());
-                ottla.args((self.name == Contender::Metrics).then_some("--metrics=0"));
-                ottla
+            Contender::Ottla => ottla(&paths::ottla()?, &self.node, &[]),
+            Contender::Metrics => ottla(&paths::ottla()?, &self.node, &["--metrics=0"]),
+            Contender::Baseline => {
+                let program = std::env::var_os("OTTLA_BASELINE").context("OTTLA_BASELINE is not set")?;
+                ottla(Path::new(&program), &self.node, &[])
             }
             Contender::Kafka => kafka(&self.node)?,
             Contender::Floor => {
@@ -194,6 +197,13 @@ impl Running {
         self.process.kill();
         self.site.clone()
     }
+}
+
+/// Returns the command that runs a build of Ottla on this node.
+fn ottla(program: &Path, node: &Node, options: &[&str]) -> Command {
+    let mut ottla = Command::new(program);
+    ottla.args(["serve", "--config"]).arg(node.properties()).args(options);
+    ottla
 }
 
 /// Returns the command for Apache Kafka, with heap and garbage collector as in `kafka-server-start.sh` and

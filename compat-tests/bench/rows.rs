@@ -199,6 +199,8 @@ fn under_load(dir: &Path, plan: &Plan, rows: &[Row], contenders: &[Contender], s
                     .with_context(|| format!("{}: {}", it.site.name.text(), row.name()))?;
             }
         }
+        // Let another contender go first in the next round, so that the order favours none of them.
+        running.rotate_left(1);
     }
     for it in running {
         memory(&it, rows, "memory after load", sheet)?;

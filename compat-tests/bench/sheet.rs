@@ -74,9 +74,8 @@ impl Sheet {
     /// Returns a table with medians, and the ratio of Ottla's median to that of each other contender.
     pub fn markdown(&self) -> String {
         let mut others = vec![Contender::Kafka, Contender::Floor];
-        if self.0.iter().any(|line| line.samples.contains_key(&Contender::Metrics)) {
-            others.push(Contender::Metrics);
-        }
+        let has_run = |contender: &Contender| self.0.iter().any(|line| line.samples.contains_key(contender));
+        others.extend([Contender::Metrics, Contender::Baseline].into_iter().filter(has_run));
         let cells =
             |cell: &dyn Fn(Contender) -> String| others.iter().copied().map(cell).collect::<Vec<_>>().join(" | ");
         let mut text = format!(
