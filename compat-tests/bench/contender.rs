@@ -19,11 +19,11 @@ const SCRAPE_INTERVAL: Duration = Duration::from_secs(5);
 pub enum Contender {
     Ottla,
     Kafka,
-    /// The baseline: a minimal server that does only the work that no broker can avoid.
+    /// A minimal server that does only the work that no broker can avoid.
     Floor,
     /// Ottla with `--metrics`, scraped every five seconds.
     Metrics,
-    /// Another build of Ottla, for example from before a change: the program in `$OTTLA_BASELINE`.
+    /// Another build of Ottla, for example from before a change. `$OTTLA_BASELINE` holds the path of its executable.
     Baseline,
 }
 
@@ -47,7 +47,7 @@ impl Contender {
     }
 }
 
-/// An installed broker: ports and directories that are kept between starts.
+/// An installation of a contender: its ports and directories, which stay the same across restarts.
 #[derive(Clone, Debug)]
 pub struct Site {
     pub name: Contender,
@@ -144,7 +144,7 @@ impl Site {
 
     /// Scrapes the metrics in the background until the node exits.
     fn start_scraping(&self) -> Result<()> {
-        let address = metrics::address(&self.log()).context("the node has not logged the address of its metrics")?;
+        let address = metrics::address(&self.dir().join("log.txt"))?;
         std::thread::spawn(move || {
             while metrics::scrape(&address).is_ok() {
                 crate::pause::until(Stopwatch::start(), SCRAPE_INTERVAL);
@@ -210,7 +210,7 @@ fn ottla(program: &Path, node: &Node, options: &[&str]) -> Command {
 /// `kafka-run-class.sh`.
 fn kafka(node: &Node) -> Result<Command> {
     let jars = jars::ensure()?;
-    // Of the JVM options for Kafka's command line tools, reuse only the system properties, which set up logging.
+    // Reuse the logging setup of Kafka's command line tools: copy only their system properties (`-D` options).
     let tool_command = jars.java(128, "WARN");
     let logging = tool_command.get_args().filter(|arg| arg.to_string_lossy().starts_with("-D"));
     let mut java = Command::new("java");

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::Entry;
 use super::harness::Harness;
@@ -84,6 +84,5 @@ fn pages(cluster: &Cluster) -> Result<Vec<String>> {
 /// # Errors
 /// A node has not logged its address.
 pub fn addresses(cluster: &Cluster) -> Result<Vec<String>> {
-    let address = |log: String| metrics::address(&log).context("a node has not logged its metrics endpoint");
-    cluster.running().map(|broker| address(std::fs::read_to_string(broker.node().log(Kind::Ottla))?)).collect()
+    cluster.running().map(|broker| metrics::address(&broker.node().log(Kind::Ottla))).collect()
 }

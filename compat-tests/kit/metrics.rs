@@ -2,16 +2,36 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
+use super::Stopwatch;
+use crate::pause;
+
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Finds the address of the metrics endpoint in a node's log. If there are several, returns the last.
-pub fn address(log: &str) -> Option<String> {
+/// Waits until a node has logged the address of its metrics endpoint, and returns that address. A node already answers
+/// Kafka requests before it opens the endpoint.
+///
+/// # Errors
+/// The log file cannot be read, or has no address after 10 seconds.
+pub fn address(log_file: &Path) -> Result<String> {
+    let since = Stopwatch::start();
+    loop {
+        if let Some(address) = last_address(&String::from_utf8_lossy(&std::fs::read(log_file)?)) {
+            return Ok(address.to_owned());
+        }
+        ensure!(since.left_of(TIMEOUT).is_some(), "{} has no address of a metrics endpoint", log_file.display());
+        pause::short();
+    }
+}
+
+/// Returns the last address in a log. A node that was restarted has logged several.
+fn last_address(log: &str) -> Option<&str> {
     let (_, url) = log.rsplit_once("metrics are served on http://")?;
-    Some(url.split_once('/')?.0.to_owned())
+    Some(url.split_once('/')?.0)
 }
 
 /// Returns the HTTP response to a request for `/metrics`.

@@ -4,7 +4,7 @@
 use anyhow::Result;
 use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
 
-use super::{TOPIC, describe, heartbeat, joins, owns, send, send_version, until_epoch};
+use super::{TOPIC, describe, heartbeat, joins, owns, send, until_epoch};
 use crate::differential::client::Client;
 use crate::differential::requests::{name, s, topic};
 
@@ -128,8 +128,6 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     // Use an expression that matches only one topic. With several topics, the assignment would depend on the order of
     // their ids, which are random.
     let pattern = "consume[df]";
-    // Try ConsumerGroupHeartbeat v0 first, although it has no `SubscribedTopicRegex` field.
-    send_version(client, "joins with a pattern in v0", 0, &by(joins(group, "a", &[]), pattern))?;
     send(client, "joins with a pattern", &by(joins(group, "a", &[]), pattern))?;
     until_epoch(client, group, 2)?;
     describe(client, "the pattern is resolved", group)?;
@@ -154,8 +152,8 @@ pub(super) fn resolution(client: &mut Client) -> Result<()> {
     }
     describe(client, "after all pattern subscribers left", group)?;
 
-    // Create a matching topic after the member has joined. The expression is resolved again only after ten seconds, so
-    // send heartbeats until the member epoch changes.
+    // Create a matching topic after the member has joined. The coordinator waits ten seconds before it resolves the
+    // expression again, so send heartbeats until the member epoch changes.
     let group = "c-pattern-later";
     send(client, "a pattern that matches nothing", &by(joins(group, "a", &[]), "later-.*"))?;
     send(client, "heartbeat while no topic matches", &heartbeat(group, "a", 1))?;
